@@ -35,26 +35,30 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
     if (lease.lost()) co_return tl::unexpected(lost_lease());
     auto page = co_await context.sink.store.list(prefix, after, context.sink.node.bounds.listed_keys);
     if (page.ok()) co_return ListedPage(std::move(page.value));
+
     if (lease.lost()) co_return tl::unexpected(lost_lease());
     const std::string message = format_error("list", *page.error);
     context.record_error("list_failed", message);
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
-    // An outage of the whole bucket is no reason to do without the listing. A HEAD that was retried shows
-    // one.
+
+    // If the whole bucket is down, the listing is not given up. A HEAD tells the two cases apart: if it took
+    // long enough to have been retried, the bucket was down, and the time limit starts again.
     const std::int64_t sent_us = context.now_us();
     auto head = co_await head_object(context, lease, any_key);
     if (!head) co_return tl::unexpected(std::move(head.error()));
     if (context.now_us() - sent_us >= kStoreWaitUs) failing_since_us = context.now_us();
     if (context.now_us() - failing_since_us < kListFailingUs && retries++ < kListRetriesMax)
       co_return TryAgain{page.error->retry_after_us};
+
     context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", message}});
     co_return ListedPage();
   };
   co_return co_await context.interrupt.retry<ListedPage>(context.sink.random, attempt, kStoreWaitUs);
 }
 
-// An owner that is cut off from its cluster does not learn that it has lost the lease. Its retries and parts
-// must still end before the next owner stops waiting for them. `uploading` expires with the request.
+// Cancels an upload once the lease may have expired. An owner that is cut off from its cluster does not learn
+// that it has lost the lease, but its retries and parts must still end before the next owner stops waiting
+// for them. `uploading` holds the object's key, and expires when the request ends.
 void cancel_when_overdue(SinkContext& sink, const Lease& lease, std::weak_ptr<const std::string> uploading) {
   sink.executor.post_after(lease.refresh_every_us(), [&sink, &lease, uploading = std::move(uploading)] {
     const auto key = uploading.lock();
@@ -129,6 +133,7 @@ Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(Q
     co_return bytes <= bytes_max;
   };
   const auto listed = co_await each_page(context, lease, prefix, "", add);
+
   if (!listed) co_return tl::unexpected(listed.error());
   if (bytes > bytes_max)
     co_return tl::unexpected(cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB"));
@@ -165,11 +170,13 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     while (true) {
       if (lease.lost()) co_return lost_lease();
       if (context.mirroring != nullptr && context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-      // The next owner waits only for requests that began while the lease was valid.
+      // The next owner waits only for requests that began while the lease was valid. So a lease that may have
+      // expired is refreshed before the PUT is sent.
       if (!lease.overdue()) break;
       const auto refreshed = co_await lease.refresh();
       if (!refreshed) co_await context.interrupt.pause(kStoreWaitUs, kStoreWaitUs);
     }
+
     s3::PutOptions options;
     options.content_type = content_type;
     options.if_absent = if_exists != IfExists::overwrite;
@@ -180,6 +187,7 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     auto put = co_await context.sink.store.put(key, body, std::move(options));
     if (put.ok()) co_return Stop();
     if (lease.lost()) co_return lost_lease();
+
     const s3::S3Error error = *put.error;
     if (error.key_exists() && if_exists == IfExists::end_run)
       co_return RunStop{QueueState::fenced, fmt::format("an earlier attempt has written {}", key)};
@@ -188,6 +196,7 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
       if (!refreshed) co_return TryAgain{};
       co_return co_await put_object(context, lease, key, body, content_type);
     }
+
     const std::string message = format_error("put " + key, error);
     context.record_error("put_failed", message);
     if (!error.retriable && error.failure != s3::Failure::cancelled)

@@ -13,7 +13,7 @@
 
 namespace queen::sink {
 
-// Ends the messages about a tenant's object that is too large to read.
+// Appended to the error message about a tenant's object that is too large to read.
 inline constexpr std::string_view kSizeLimitRemedy =
     "; a tenant's recovery may use a quarter of QUEEN_S3_MEMORY_MB, so the operator must raise that setting";
 
@@ -22,27 +22,30 @@ inline RunStop lost_lease() {
 }
 RunStop cannot_read(std::string_view key, std::string_view why);
 
-// For work that has written nothing yet, and so can end at once.
+// Returns a stop if the lease is lost or the task is interrupted. For work that has written nothing yet, and
+// so can end at once.
 std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease);
 
-// Reports a failed read, and returns why it must not be retried.
+// Records a failed read in the queue's status. Returns the stop if the read must not be retried, and
+// otherwise nullopt.
 std::optional<RunStop> read_failed(QueueContext& context, Lease& lease, std::string_view what,
                                    const s3::S3Error& error);
-// The same for a call to the broker; `event` is for the log.
+// Like read_failed(), for a call to the broker. `event` names the log line.
 std::optional<RunStop> call_failed(QueueContext& context, const char* event, std::string_view what,
                                    const CallError& error);
 
 // A page of keys; nullopt if it could not be listed.
 using ListedPage = tl::expected<std::optional<s3::Listing>, RunStop>;
 enum class Listed : std::uint8_t { done, unavailable, stuck };  // stuck: a page did not advance
-// Returns whether to go on. The next page follows `after`, which is the last key unless it is changed.
+// Handles one page of keys, and returns whether to list another. The next page follows `after`, which is the
+// last of `keys` unless the visitor changes it.
 using KeysVisitor = std::function<Task<bool>(const std::vector<std::string>& keys, std::string& after)>;
 // Visits the pages that `fetch` returns, beginning with the keys that follow `after`.
 Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
                                               std::string after, KeysVisitor visit);
 
-// Shipping must not depend on LIST. These two log a warning and give up if it has failed for 15 s while the
-// bucket answers other requests.
+// Mirroring must go on even if the bucket does not allow listing. So the next two functions log a warning and
+// give up if LIST has failed for 15 s while the bucket answers other requests.
 
 // Visits the keys that start with `prefix` and follow `after`.
 Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
@@ -61,8 +64,9 @@ Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(
 Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context, Lease& lease,
                                                           const std::string& key);
 
-// What a PUT does if its key exists. With the last two, a request that was stalled during a takeover cannot
-// replace what the next owner has committed, if the store has conditional writes.
+// What a PUT does if its key exists. `overwrite_as_owner` and `end_run` send a conditional PUT. If the store
+// supports that, a request that was stalled during a takeover cannot replace what the next owner has
+// committed.
 enum class IfExists : std::uint8_t {
   overwrite,           // for keys whose content is the same for every owner
   overwrite_as_owner,  // once a refresh of the lease has shown that no later owner wrote the object

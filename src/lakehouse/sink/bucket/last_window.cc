@@ -25,14 +25,14 @@ std::string last_window_location(const QueueContext& context, const Committed& p
   return to_valid_utf8(context.sink.unit.bucket + "/" + pointer.manifest);
 }
 
-// Empty if the intent does not say.
+// Returns the bucket that a stored intent names, or an empty string if the intent is corrupt or names none.
 std::string bucket_of_intent(std::string_view json) {
   if (const auto maintenance = parse_maintenance_intent(json)) return maintenance->bucket;
   const auto intent = parse_intent(json);
   return intent ? intent->details.bucket : "";
 }
 
-// False if the bucket cannot be listed.
+// Returns whether the bucket has no manifest under `path`; false if it cannot be listed.
 Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& lease, const LakePath& path) {
   const std::string key = manifest_key(path, 1), folder = key.substr(0, key.rfind('/') + 1);
   bool empty = true;
@@ -79,6 +79,7 @@ Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease
     co_return false;
   if (!size) co_return tl::unexpected(size.error());
   if (*size) co_return false;
+
   const auto marker = co_await find_later_marker(context, lease, path, pointer.k + 1);
   if (!marker) co_return tl::unexpected(marker.error());
   const bool is_last = marker->empty();
@@ -94,6 +95,7 @@ Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease&
   const std::string loss_key = unknown_loss_key(context.sink.unit.sink, context.queue);
   const UnknownLoss loss{.queue = context.queue, .partition = ""};
   if (earlier == EarlierWindows::given_up) ops.push_back(kv_put(loss_key, encode(loss), std::nullopt));
+
   const auto written = co_await lease.write_fenced(std::move(ops));
   if (!written) co_return RunStop{QueueState::fenced, format_error("kv gap", written.error())};
   if (earlier == EarlierWindows::given_up) context.sink.unknown_loss_stored(loss_key, loss);
@@ -106,6 +108,7 @@ Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Leas
   const auto lacks = co_await lacks_last_window(context, lease, pointer);
   if (!lacks) co_return lacks.error();
   if (!*lacks) co_return std::nullopt;
+
   const UnitSettings& unit = context.sink.unit;
   const std::string location = last_window_location(context, pointer);
   const auto accepted = co_await context.sink.calls.kv_one(kv_get(accepted_gap_key(context)));
@@ -115,9 +118,11 @@ Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Leas
   const auto intent = co_await context.sink.calls.kv_one(kv_get(intent_key(unit.sink, context.queue)));
   if (!intent) co_return RunStop{QueueState::fenced, format_error("kv intent", intent.error())};
   const std::string earlier = intent->row ? bucket_of_intent(intent->row->value) : "";
-  // Another directory has the id of the earlier one (see bind_directory()), so it is a copy.
+  // A change from one lake directory to another does not count as a new bucket. bind_directory() accepts the
+  // second directory only if it has the id of the first, so it is a copy.
   const bool copied_directory = earlier.starts_with('/') && unit.bucket.starts_with('/');
   if (earlier.empty() || earlier == unit.bucket || copied_directory) co_return bucket_behind(location);
+
   const LakePath path = last_window_path(context, pointer);
   auto unused = co_await has_no_window(context, lease, path);
   if (unused.value_or(false) && path.prefix != context.path.prefix)
@@ -135,7 +140,9 @@ Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& l
   const auto missing = co_await find_missing_object(context, lease, first_uploads);
   if (!missing) co_return missing.error();
   if (missing->empty()) co_return std::nullopt;
-  // Another node may have taken the lease, and committed the window and merged its files.
+
+  // The object may be gone because another node has taken the lease, committed the window and merged its
+  // files. That is not a failure, so the lease is checked first.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "

@@ -1,6 +1,9 @@
-// Notices a bucket that is behind the data directory, such as an older copy of the lake. Its sign is that the
-// manifest of the commit pointer is missing. Mirroring on would hide the gap, and let retention go on.
-// Every commit checks for it, so by induction a lake that has the last window has had all earlier ones.
+// Notices a bucket that is behind the data directory, such as an older copy of the lake. The sign is that the
+// manifest which the commit pointer names is missing. If mirroring went on, later windows would hide the gap,
+// and retention would remove the records that could fill it.
+//
+// Every commit checks that the manifest of the window before it exists. So by induction, a lake that has the
+// last window has had all earlier ones.
 #pragma once
 
 #include <span>
@@ -17,9 +20,9 @@ Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease
                                                     const Committed& pointer);
 
 enum class EarlierWindows : bool { in_other_bucket, given_up };
-// Records that the queue may go on in this bucket without that manifest, and deletes the operator's request
-// at continue_key(), in one fenced write. Windows that are given up are reported as an unknown loss, because
-// only their manifests had the counts.
+// Records that the queue may go on in this bucket without the manifest of `pointer`, and deletes the
+// operator's request at continue_key(), in one fenced write. Windows that are given up are reported as an
+// unknown loss, because only their manifests had the counts.
 Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease& lease,
                                                    const Committed& pointer, EarlierWindows earlier);
 
@@ -28,9 +31,10 @@ Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease&
 Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Lease& lease,
                                                      const Committed& pointer);
 
-// Call it after the uploads of the window that follows `pointer`. Also fails the queue if one of
-// `first_uploads` is gone: a copy that was put back during the upload may have the last window and the later
-// uploads. The next run then writes the window again.
+// Call it after the uploads of the window that follows `pointer`. Does check_bucket_not_behind(), and also
+// fails the queue if one of `first_uploads` is gone. An older copy of the bucket that was put back during the
+// upload may have the last window and the later uploads, but not the first ones. The next run then writes the
+// window again.
 Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& lease,
                                                  const Committed& pointer,
                                                  std::span<const ManifestObject> first_uploads);

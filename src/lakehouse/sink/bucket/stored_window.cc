@@ -17,10 +17,11 @@ namespace {
 
 constexpr std::uint64_t kStoredObjectBytesMax = 16ULL << 30;
 
-// Objects are decoded on threads that all tenants share, so the decoded size is limited too: to four times
-// QUEEN_S3_MEMORY_MB, which no window reaches.
+// Objects are decoded on threads that all tenants share, so the total size of an object's records is limited
+// as well as its memory. For a tenant the limit is four times QUEEN_S3_MEMORY_MB, which no window reaches.
 constexpr std::uint64_t kDecodedPerMemoryByte = 16;
-// The JSON of binary values may be many times the size of its window, so it counts for less.
+// The JSON that was decoded from binary values may be many times the size of its window, so only one byte in
+// this many counts towards the limit.
 constexpr std::uint64_t kJsonPerDecodedByte = 32;
 
 std::uint64_t range_bytes(std::string_view partition) {
@@ -42,6 +43,7 @@ class ObjectDecoder {
       if (!opened) return std::move(opened).error();
       reader_ = *std::move(opened);
     }
+
     for (const std::uint64_t before = decoded_bytes_; decoded_bytes_ - before < bytes_max;) {
       auto next = reader_->next();
       if (!next) return std::move(next).error();
@@ -123,6 +125,7 @@ Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lea
   auto body = co_await get_object(context, lease, key, kStoredObjectBytesMax);
   if (!body) co_return tl::unexpected(std::move(body.error()));
   if (!*body) co_return tl::unexpected(cannot_read(key, "no such key"));
+
   ObjectDecoder decoder(key, **body, counts, layout, decoding_bytes_max(context.sink));
   const std::uint64_t step_bytes = context.sink.node.bounds.decoded_bytes;
   const auto step = [&decoder, step_bytes] { return decoder.step(step_bytes); };

@@ -28,7 +28,7 @@ struct StoredObject {
   OffsetRanges offsets;
   std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
   std::uint64_t undecoded = 0;                 // binary values without JSON
-  bool message_columns = false;                // a record has a value in one of them
+  bool message_columns = false;                // a record has a value in a message column
 };
 
 // Returns whether a row counts towards the offsets, records and times of a StoredObject. It is called once

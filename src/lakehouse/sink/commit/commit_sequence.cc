@@ -38,12 +38,14 @@ void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange
   for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
 }
 
-// The keys that the first attempt at a window has, as far as its intent tells, and those of this attempt.
+// Returns the keys that earlier attempts at a window may have written: those that follow from the offsets in
+// its intent, and those that follow from the records which the log has now.
 std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec) {
   const auto key_of = [&](const PartitionRun* run) {
     return data_key(spec.path, spec.align, action.redo->bounds, lake::extension(spec.format.kind), run);
   };
   if (spec.format.layout == Layout::merged) return {key_of(nullptr)};
+
   std::set<std::string> keys;
   add_partition_keys(keys, offsets_of(*action.plan), key_of);
   const IntentDetails& details = action.redo->details;
@@ -59,6 +61,7 @@ Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueCont
   auto listed = co_await list_keys(context, lease, window_prefix(spec.path, spec.align, action.redo->bounds));
   if (!listed) co_return tl::unexpected(std::move(listed.error()));
   if (*listed) co_return std::move(**listed);
+
   std::vector<std::string> found;
   const std::set<std::string> possible = possible_keys(action, spec);
   for (const std::string& key : possible) {
@@ -81,17 +84,21 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
     manifest.min_ts = std::min(manifest.min_ts.value_or(*object.min_ts), *object.min_ts);
     manifest.max_ts = std::max(manifest.max_ts, object.max_ts);
   }
+
   manifest.lost = subtract(manifest.lost, present);
   append_ranges(present, offsets_of(*action.plan));
   std::set<std::string_view> partitions;
   for (const OffsetRange& range : present) partitions.insert(range.partition);
   manifest.partitions = partitions.size();
-  // The log alone does not show what is missing before its start, or from a deleted partition.
+
+  // The log does not show which records of the window are missing before a partition's start, or from a
+  // deleted partition. So any offset that the intent lists and no object has is added as lost.
   append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
 }
 
-// An intent may list offsets that were erased before its redo. Returns how many of those were its records,
-// and so not in `lost_before`.
+// An intent may list offsets that were erased before its redo. They are not lost, so this removes them from
+// `manifest.lost`. Returns how many of them were records of the first attempt, as opposed to offsets that it
+// already had as lost, in `lost_before`.
 std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
                             const OffsetRanges& lost_before) {
   const std::uint64_t missing = count_of(subtract(manifest.lost, lost_before));
@@ -103,8 +110,9 @@ std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
   return missing - count_of(subtract(manifest.lost, lost_before));
 }
 
-// The log only ever loses records of a closed window. So an object that lacks some of `plan` was written from
-// a later state of the data directory. Returns null if there is none.
+// Returns a stored object that lacks records which `plan` has for it, or null if there is none. Once a window
+// is closed, the log can lose its records but not gain any. So such an object was written from a later state
+// of the data directory.
 const StoredObject* find_shorter_object(const WindowPlan& plan,
                                         const std::map<std::string, StoredObject>& stored) {
   OffsetRanges present;
@@ -116,7 +124,8 @@ const StoredObject* find_shorter_object(const WindowPlan& plan,
   return nullptr;
 }
 
-// A missing document asks for no columns.
+// Returns the typed columns of the KV row in `read`, if they can follow `current`. A missing row stands for
+// no columns.
 Result<lake::Columns> accept_columns(const machine::KvOpOutcome& read, const lake::Columns& current) {
   auto wanted = read.row ? parse_columns_document(read.row->value) : lake::Columns();
   if (!wanted) return wanted;
@@ -168,8 +177,10 @@ void CommitSequence::restored(const Restored& restored) {
   if (restored.point.committed) pointer_ = *restored.point.committed;
   context_.row.misfits = pointer_.total_misfits();
   context_.row.undecoded = pointer_.decoding.undecoded;
+
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
   context_.parts_from_k = restored.point.checkpoint ? restored.point.checkpoint->parts_from_k() : 0;
+
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
@@ -207,6 +218,7 @@ Task<std::optional<RunStop>> CommitSequence::fenced_put(const char* what, std::s
   using Stop = std::optional<RunStop>;
   const auto attempt = [&]() -> Attempt<Stop> {
     if (lease_.lost()) co_return lost_lease();
+
     std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
                                           : kv_put(key, value, std::nullopt)};
     if (also) ops.push_back(*also);
@@ -214,12 +226,14 @@ Task<std::optional<RunStop>> CommitSequence::fenced_put(const char* what, std::s
     auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
       context_.sink.shared.metrics.count_precondition_lost(context_.sink.tenant);
+
     if (written) {
       const bool readable = !written->empty() && (*written)[0].applied && (*written)[0].row;
       if (!readable) co_return RunStop{QueueState::fenced, fmt::format("{}: {} was not written", what, key)};
       if (version != nullptr) *version = (*written)[0].row->version;
       co_return Stop();
     }
+
     const CallError error = written.error();
     if (error.cls == CallClass::precondition)
       co_return RunStop{QueueState::fenced, format_error(what, error)};
@@ -248,20 +262,31 @@ Task<std::optional<RunStop>> CommitSequence::end_continuation() {
 Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ranges) {
   INVARIANT(!ranges.empty(), "a loss without a range");
   const OffsetRange& first = ranges.front();
-  const UnknownLoss loss{context_.queue, ranges.size(), first.partition, first.from, first.to};
+  const UnknownLoss loss{.queue = context_.queue,
+                         .ranges = ranges.size(),
+                         .partition = first.partition,
+                         .from = first.from,
+                         .to = first.to};
   const std::string key = unknown_loss_key(context_.sink.unit.sink, context_.queue);
   context_.log.error(
       "loss_unknown",
       {{"ranges", loss.ranges}, {"partition", loss.partition}, {"from", loss.from}, {"to", loss.to}});
+
   auto stop = co_await fenced_put("kv unknown loss", key, encode(loss), std::nullopt);
   if (stop) co_return stop;
   context_.sink.unknown_loss_stored(key, loss);
   co_return std::nullopt;
 }
 
+// Returns the stored count, raised so that it covers at least `uncommitted` losses that are in no manifest
+// yet.
 LossCount CommitSequence::loss_count_with(std::uint64_t uncommitted) const {
   const std::uint64_t added = uncommitted - std::min(uncommitted, lost_.uncommitted);
-  return {lost_.queue, lost_.records + added, lost_.uncommitted + added, pointer_.k, lost_.ranges};
+  return {.queue = lost_.queue,
+          .records = lost_.records + added,
+          .uncommitted = lost_.uncommitted + added,
+          .k = pointer_.k,
+          .ranges = lost_.ranges};
 }
 
 void CommitSequence::loss_count_stored(LossCount count) {
@@ -270,19 +295,22 @@ void CommitSequence::loss_count_stored(LossCount count) {
   const std::string stored = encode(count);
   lost_ = parse_loss_count(stored).value_or(std::move(count));  // without the ranges that did not fit
   sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), stored);
+
   if (records == 0) return;
   sink.shared.metrics.count_lost(sink.tenant, context_.queue, records);
   if (const auto suppressed = sink.limit.allow("loss", context_.now_us(), kLogIntervalUs))
     context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
-// A loss that an earlier run counted is not found again once it is erased. It stays in the total, and a new
-// loss must not be taken for it.
+// If offsets that an earlier run counted as lost have been erased since, this run does not find them again.
+// They stay in the total, but leave `lost_.uncommitted`. Otherwise a new loss would seem to be counted
+// already.
 void CommitSequence::forget_erased_losses(const WindowEngine& engine) {
   if (lost_.uncommitted == 0) lost_.ranges.clear();
   OffsetRanges erased = lost_.ranges;
   std::erase_if(erased, [this](OffsetRange range) { return trim_erased(context_, range); });
   if (erased.empty()) return;
+
   erased = subtract(erased, engine.uncommitted_lost_ranges());
   lost_.uncommitted -= std::min(lost_.uncommitted, count_of(erased));
   lost_.ranges = subtract(lost_.ranges, erased);
@@ -292,6 +320,7 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   forget_erased_losses(engine);
   const std::uint64_t uncommitted = engine.uncommitted_lost();
   if (uncommitted <= lost_.uncommitted) co_return std::nullopt;
+
   LossCount count = loss_count_with(uncommitted);
   append_ranges(count.ranges, subtract(engine.uncommitted_lost_ranges(), lost_.ranges));
   const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue);
@@ -301,13 +330,15 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   co_return std::nullopt;
 }
 
-// An intent with many partitions does not list all offsets, so a redo may miss more records than it can name.
+// Returns how many records the window of `manifest` has lost. An intent with many partitions does not list
+// all its offsets, so a redo may lack more records than the lost ranges of its manifest name.
 std::uint64_t CommitSequence::lost_in(const Manifest& manifest) const {
   return std::max(count_of(manifest.lost), redo_records_ - std::min(redo_records_, manifest.records));
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
-  // The first row goes last, because it marks the baseline as complete. The time keeps attempts apart.
+  // The row at baseline_key() is written last, because it marks the baseline as complete. The keys of the
+  // other rows contain the time, so that those of an interrupted attempt do not conflict with them.
   const std::int64_t attempt = context_.sink.executor.clock().wall_us();
   while (baseline.size() > kBaselinePageEntries) {
     Baseline page;
@@ -317,6 +348,7 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
     auto stop = co_await fenced_put("kv baseline", key, encode_baseline(page), 0);
     if (stop) co_return stop;
   }
+
   const std::string first = baseline_key(context_.sink.unit.sink, context_.queue);
   co_return co_await fenced_put("kv baseline", first, encode_baseline(baseline), 0);
 }
@@ -327,6 +359,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   INVARIANT(!finished_, "the intent of window {} replaces that of an uploaded window", action.bounds.k);
   INVARIANT(action.lost_ranges <= action.offsets.size(), "{} of {} ranges are lost", action.lost_ranges,
             action.offsets.size());
+
   context_.set_state(QueueState::intent);
   WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   if (format.kind.format == lake::Format::parquet) {
@@ -338,6 +371,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
     format.columns = std::move(*columns);
     format.identity_columns = context_.sink.calls.reads_beyond_retention(context_.queue);
   }
+
   const std::string writer = lake::writer_string(format.kind, context_.sink.version);
   Intent intent = make_intent(action.bounds, format, writer);
   intent.details = IntentDetails{.bucket = context_.sink.unit.bucket,
@@ -346,6 +380,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
                                  .records = action.records,
                                  .offsets = std::move(action.offsets),
                                  .lost_ranges = action.lost_ranges};
+
   auto stop = co_await store_intent(encode(intent));
   if (stop) co_return stop;
   format_ = std::move(format);
@@ -392,10 +427,11 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   for (std::size_t index = 0; index < count; ++index) {
     if (lease_.lost()) co_return lost_lease();
     if (upload.kept.contains(merged ? "" : action.plan->partitions[index].name)) continue;
+
     const auto build = [&] {
       auto object =
           build_object(*action.plan, index, upload.spec, upload.decoder ? &*upload.decoder : nullptr);
-      if (index + 1 == count) action.plan.reset();  // freeing many partitions takes long too
+      if (index + 1 == count) action.plan.reset();  // on the builder, because freeing is slow too
       return object;
     };
     auto built = co_await on_builder(context_.sink, build);
@@ -404,14 +440,17 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     if (index + 1 == count)
       context_.report_memory(context_.row.buffered_bytes + built->entry.bytes -
                              std::min(built->entry.bytes, exempt_bytes));
+
     const std::string key = built->entry.key;
     auto stop = co_await put_object(context_, lease_, key, std::move(built->body),
                                     std::move(built->content_type), if_exists);
     if (stop) co_return stop;
+
     add_object(manifest, std::move(built->entry));
     for (std::size_t i = 0; i < built->misfits.size(); ++i) manifest.misfits[i] += built->misfits[i];
     if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
+
   if (upload.decoder) manifest.decoding->undecoded += upload.decoder->undecoded();
   const auto first =
       std::span(manifest.objects).first(std::min(upload.kept.size() + 1, manifest.objects.size()));
@@ -428,11 +467,13 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
   manifest.inventory = pointer_.inventory;
   manifest.abandoned = pointer_.abandoned;
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
+
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
   auto body = std::make_shared<const Bytes>(encode(manifest));
   auto stop = co_await put_object(context_, lease_, key, std::move(body), "application/json",
                                   IfExists::overwrite_as_owner);
   if (stop) co_return stop;
+
   finished_ = Finished{key, std::move(manifest)};
   if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
   co_return std::nullopt;
@@ -449,6 +490,7 @@ Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
 Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAction& action, Upload& upload) {
   auto keys = co_await find_stored_keys(context_, lease_, action, upload.spec);
   if (!keys) co_return std::move(keys.error());
+
   std::uint64_t kept_bytes = 0;
   for (const std::string& key : *keys) {
     auto object = co_await read_object(context_, lease_, key, upload.spec.format.layout);
@@ -457,12 +499,16 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAct
     if (kept_bytes > decoding_bytes_max(context_.sink))
       co_return cannot_read(
           key, fmt::format("the objects of the window exceed the size limit{}", kSizeLimitRemedy));
+
+    // If several attempts have left objects for one partition, the one with the most records is kept.
     StoredObject& kept = upload.kept[object->entry.run ? object->entry.run->partition : ""];
     if (object->entry.records >= kept.entry.records) kept = std::move(*object);
   }
   co_return std::nullopt;
 }
 
+// Returns whether a redo writes the same keys and bytes as every earlier attempt: all were made by this
+// build, and the log still has all the records.
 bool CommitSequence::repeats_objects(const UploadAction& action) const {
   const Intent& intent = *action.redo;
   return !intent.details.other_writer && action.plan->records >= intent.details.records &&
@@ -470,13 +516,15 @@ bool CommitSequence::repeats_objects(const UploadAction& action) const {
 }
 
 // A PUT of an earlier attempt may still reach the bucket. That is harmless only if this attempt writes the
-// same objects and neither names a loss. Otherwise the bucket is not examined until such requests have ended.
+// same objects and neither attempt reports a loss. In any other case, this waits until such requests must
+// have ended, so that the redo sees their results.
 Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const UploadAction& action) {
   if (repeats_objects(action) && action.plan->lost.empty()) {
     const OffsetRanges& first = action.redo->details.offsets;
     const OffsetRanges now = offsets_of(*action.plan);
     if (std::ranges::mismatch(first, now).in1 == first.end()) co_return std::nullopt;
   }
+
   const std::int64_t until = restored_at_us_ + context_.sink.node.redo_wait_us;
   if (context_.now_us() < until)
     context_.log.info("redo_waits",
@@ -488,7 +536,8 @@ Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const Upl
   co_return std::nullopt;
 }
 
-// A redo overwrites the first attempt's objects only if it produces the same keys and bytes.
+// Takes the format and the place of the objects from the intent, and decides which stored objects stay. A
+// redo overwrites those of an earlier attempt only if it produces the same keys and bytes.
 Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
   INVARIANT(action.redo.has_value(), "window {} is redone without an intent", action.plan->bounds.k);
   const Intent& intent = *action.redo;
@@ -497,23 +546,29 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   spec.path = context_.redo_path;
   spec.align = *parse_align(intent.details.align);
   redo_records_ = intent.details.records - unlisted_erased_max(context_, intent);
+
   auto stop = co_await keep_stored_objects(action, upload);
-  if (const StoredObject* object = find_shorter_object(*action.plan, upload.kept))
-    co_return intent.details.records == 0 && intent.details.other_writer
-        ? cannot_read(
-              object->entry.key,
-              "another broker left it without a manifest, and it lacks records of this log; remove it")
-        : bucket_ahead(spec.path, object->entry.key);
-  // A complete redo does not need the stored objects, and replaces any that are unreadable.
+  if (const StoredObject* object = find_shorter_object(*action.plan, upload.kept)) {
+    const bool from_continuation = intent.details.records == 0 && intent.details.other_writer;
+    if (!from_continuation) co_return bucket_ahead(spec.path, object->entry.key);
+    co_return cannot_read(
+        object->entry.key,
+        "another broker left it without a manifest, and it lacks records of this log; remove it");
+  }
+
+  // A redo that repeats all objects does not need the stored ones, and replaces any that are unreadable.
   if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
     upload.kept.clear();
     co_return std::nullopt;
   }
   if (stop) co_return stop;
+
   context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
   if (intent.writer == lake::writer_string(spec.format.kind, context_.sink.version)) co_return std::nullopt;
-  // Otherwise a later redo by the intent's own build would not wait for the requests of this one, which could
-  // then replace a committed object with other bytes.
+
+  // The intent now records that another build has written objects. Without that, a later redo by the intent's
+  // own build would not wait for the PUTs of this build, which could replace a committed object with other
+  // bytes.
   Intent marked = intent;
   marked.details.other_writer = true;
   co_return co_await store_intent(encode(marked));
@@ -523,18 +578,22 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   INVARIANT(action.plan->bounds.k == pointer_.k + 1, "window {} is uploaded after window {}",
             action.plan->bounds.k, pointer_.k);
   INVARIANT(!finished_, "window {} is uploaded twice", action.plan->bounds.k);
+
   context_.set_state(QueueState::upload);
   adopted = false;
   Upload upload;
   upload.spec = {format_, context_.path, context_.sink.unit.align, context_.sink.version};
+
   // The records count against the budget until the last object is built, so that an unresponsive bucket
   // cannot exhaust memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
   co_await delay_at_boundary(action);
+
   if (action.redo) {
     auto stop = check_redo_supported(*action.redo);
     if (!stop) stop = co_await wait_for_earlier_attempts(action);
     if (stop) co_return stop;
+
     const WindowFormat format = *format_of(*action.redo);
     auto decoder = co_await restore_decoder(context_, lease_, *action.plan, format);
     if (!decoder) co_return std::move(decoder.error());
@@ -549,6 +608,7 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
       co_return std::nullopt;
     }
   }
+
   upload.decoder = std::exchange(decoder_, std::nullopt);
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   upload.reserved_slot = slot.reserved;
@@ -563,6 +623,7 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   INVARIANT(action.k == pointer_.k + 1, "window {} is committed after window {}", action.k, pointer_.k);
   context_.set_state(QueueState::commit);
   INVARIANT(finished_.has_value(), "window {} has no finished upload to commit", action.k);
+
   const Manifest& manifest = finished_->manifest;
   Committed next = pointer_;
   next.k = action.k;
@@ -576,19 +637,25 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   if (const auto& window = manifest.decoding)
     next.decoding = {std::max(next.decoding.schema_row, window->schema_row),
                      next.decoding.undecoded + window->undecoded};
+
   if (context_.sink.unit.table == TableFormat::iceberg) {
     auto table = co_await table_.append(pointer_, manifest);
     if (!table) co_return std::move(table.error());
     next.table = std::move(*table);
   }
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+
   const std::vector<ManifestObject> uploads = std::exchange(first_uploads_, {});
   auto stop = co_await check_before_commit(context_, lease_, pointer_, uploads);
   if (stop) co_return stop;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
-  // A loss that was counted and then erased is in no manifest, and a new loss must not be taken for it.
+
+  // Offsets that the intent had as lost and that were erased before the redo are in no manifest. They must
+  // leave `lost_.uncommitted`, or a new loss would seem to be counted already.
   const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
   lost_.uncommitted -= std::min(lost_.uncommitted, erased);
+
+  // The loss count is written with the pointer, because the losses of this window stop being uncommitted.
   std::optional<LossCount> lost;
   if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
     lost = loss_count_with(records);
@@ -599,9 +666,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   co_return co_await write_pointer(std::move(next), std::move(lost));
 }
 
-// All that the window refers to is in the bucket before its intent, and every attempt writes the same
-// manifest. So a redo needs no wait, and it is never abandoned: a late PUT could replace the manifest of
-// another window.
+// Every file that a maintenance window refers to is in the bucket before its intent is stored, and every
+// attempt writes the same manifest. So a redo need not wait for earlier PUTs. The intent is never abandoned,
+// because a late PUT of its manifest could then replace the manifest of another window with the same number.
 Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceIntent intent, Redo redo) {
   INVARIANT(!finished_, "maintenance window {} replaces an uploaded window", intent.k);
   std::optional<RunStop> stop;
@@ -611,9 +678,11 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   }
   if (stop) co_return stop;
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
+
   LakePath path = context_.path;
   if (intent.bucket == context_.sink.unit.bucket) path.prefix = intent.prefix;
   const Manifest window = maintenance_manifest(intent, pointer_, context_.sink.unit.sink, path);
+
   Committed next = intent.operation == Operation::drop ? Committed() : pointer_;
   next.k = next.maintained_k = intent.k;
   next.t_end = pointer_.t_end;
@@ -624,16 +693,21 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   next.inventory = intent.inventory;
   next.expired_before = intent.expired_before;
   if (intent.operation == Operation::drop) next.dropped = true;
+
   auto body = std::make_shared<const Bytes>(encode(window));
   stop = co_await put_object(context_, lease_, next.manifest, std::move(body), "application/json");
   if (stop) co_return stop;
   if (maybe_crash(CrashPoint::after_upload)) co_return crashed(CrashPoint::after_upload);
+
   auto location = co_await table_.append(pointer_, window);
   if (!location) co_return std::move(location.error());
   next.table = std::move(*location);
   if (maybe_crash(CrashPoint::before_commit)) co_return crashed(CrashPoint::before_commit);
+
   stop = co_await check_bucket_not_behind(context_, lease_, pointer_);
   if (stop) co_return stop;
+
+  // The next owner uses the count of uncommitted losses only if it has the number of the last window.
   std::optional<LossCount> carried;
   if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
   co_return co_await write_pointer(std::move(next), std::move(carried));
@@ -648,6 +722,7 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
   auto stop =
       co_await fenced_put("kv commit", key, value, committed_version_, &committed_version_, std::move(count));
   if (stop) co_return stop;
+
   if (lost) loss_count_stored(std::move(*lost));
   pointer_ = std::move(next);
   context_.row.misfits = pointer_.total_misfits();
@@ -657,10 +732,12 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
 
 Task<std::optional<RunStop>> CommitSequence::maintain_table(LastStep last) {
   if (context_.sink.unit.table != TableFormat::iceberg || pointer_.k == 0) co_return std::nullopt;
-  // A queue that does not exist starts a run every few seconds.
+  // A queue that does not exist starts a run every few seconds. Those runs do not load its table once the
+  // table and its version hint are up to date.
   const bool current =
       context_.hinted_table == pointer_.table && iceberg::snapshot_of(pointer_.table) == pointer_.k;
   if (context_.absent && current) co_return std::nullopt;
+
   do {
     auto table = co_await table_.catch_up(pointer_);
     if (!table) co_return std::move(table.error());
@@ -679,10 +756,12 @@ void CommitSequence::committed(const EngineStatus& status) {
   INVARIANT(status.k == pointer_.k, "the engine is at window {}, and the pointer at {}", status.k,
             pointer_.k);
   INVARIANT(finished_.has_value(), "window {} was committed without an upload", status.k);
+
   const Manifest done = std::move(finished_->manifest);
   finished_.reset();
   const std::uint64_t lost = lost_in(done);
   redo_records_ = 0;
+
   QueueRow& row = context_.row;
   row.windows_committed += 1;
   row.records += done.records;
@@ -695,6 +774,7 @@ void CommitSequence::committed(const EngineStatus& status) {
                                              .bytes = done.bytes,
                                              .misfits = misfits,
                                              .undecoded = done.decoding ? done.decoding->undecoded : 0});
+
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;
   context_.log.info("window committed", {{"k", status.k},
                                          {"records", done.records},
@@ -713,6 +793,8 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
             pointer_.k);
   if (checkpoint_k_ == checkpoint.k) checkpoint_k_.reset();
   const std::uint64_t k = checkpoint.k, parts_from_k = checkpoint.parts_from_k();
+
+  // The new parts go first, so that a stored checkpoint never names a part that is missing.
   bool stored = true;
   for (const CheckpointPart& part : checkpoint.parts) {
     if (!stored || !part.changes) continue;
@@ -722,6 +804,7 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
   }
   if (stored) stored = co_await put_checkpoint(checkpoint_key(context_.path, k), std::move(checkpoint));
   if (!stored) co_return lease_.lost() ? std::optional(lost_lease()) : std::nullopt;
+
   checkpoint_k_ = k;
   context_.parts_from_k = parts_from_k;
   context_.row.checkpoint_age_windows = 0;
@@ -734,6 +817,7 @@ Task<bool> CommitSequence::put_checkpoint(std::string key, Checkpoint checkpoint
   co_await context_.sink.run_for_partitions(checkpoint.positions.size() + checkpoint.changes.size(), [&] {
     body = std::make_shared<const Bytes>(encode_checkpoint(std::move(checkpoint)));
   });
+
   for (int attempt = 1; attempt <= kCheckpointAttempts && !lease_.lost(); ++attempt) {
     s3::PutOptions options;
     options.content_type = kCheckpointContentType;

@@ -15,7 +15,7 @@
 namespace queen::sink {
 namespace {
 
-// Reads `w-<k>-<tStart>-<tEnd>` at the start of an object's name. What it lacks is 0.
+// Parses `w-<k>-<tStart>-<tEnd>` at the start of an object's name. A number that is missing reads as 0.
 WindowBounds bounds_in_key(std::string_view key) {
   key.remove_prefix(key.rfind('/') + 1);
   const auto next = [&key](auto& number) {
@@ -29,8 +29,9 @@ WindowBounds bounds_in_key(std::string_view key) {
   return bounds;
 }
 
-// `wanted` was set as the successor of `seen`, while the lake had gone on to `current`. Returns it as the
-// successor of `current`, with the columns that were added meanwhile, which its author did not mean to drop.
+// A user has set the typed columns `wanted` as the successor of `seen`, while the lake had gone on to
+// `current`. Returns `wanted` as a successor of `current`. The columns that the lake added meanwhile are
+// kept, because the user did not know them and so did not mean to drop them.
 Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& seen,
                                      const lake::Columns& current) {
   for (std::size_t i = 0; i < current.size(); ++i) {
@@ -40,6 +41,7 @@ Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& 
     if (!seen.index_of(current.field_id(i)) && std::ranges::none_of(wanted, replaces))
       wanted.insert(wanted.begin() + static_cast<std::ptrdiff_t>(std::min(i, wanted.size())), current[i]);
   }
+
   const auto next = lake::evolve_columns(current, std::move(wanted));
   return next ? parse_columns_document(encode_columns_document(*next)) : next;  // checks the limits
 }
@@ -56,7 +58,8 @@ class Continuation {
     if (!stop && is_ahead) stop = co_await rewrite_state();
     if (stop && stop->state != QueueState::failed) co_return stop;
 
-    // A request that fails is used up too, so that the queue's status shows why.
+    // The operator's request is deleted even if it fails, so that it is not retried and the queue's status
+    // shows the reason.
     if (stop) {
       ops_.clear();
       stop->continuable = true;  // so that the next request is noticed at once
@@ -78,7 +81,7 @@ class Continuation {
   const UnitSettings& unit() const { return context_.sink.unit; }
   bool has_newer_windows() const { return pointer_.k > old_.k; }
 
-  // Reading the bucket.
+  // The first phase finds where the lake ends, and sets `pointer_` and `unfinished_`.
 
   Task<std::optional<RunStop>> find_end_of_lake() {
     auto stop = co_await find_last_window();
@@ -106,13 +109,15 @@ class Continuation {
           pointer_.k = std::max(pointer_.k, k);
       co_return true;
     };
+
     const auto listed = co_await each_page(context_, lease_, folder, first, visit);
     if (!listed) co_return listed.error();
     if (*listed != Listed::done) co_return cannot_read(folder, "the bucket cannot be listed");
     co_return std::nullopt;
   }
 
-  // A manifest is written last, so its window is whole even if it was never committed.
+  // Copies the lake's newest manifest into the pointer. A manifest is written after its objects, so its
+  // window is complete even if the other broker never committed it.
   Task<std::optional<RunStop>> read_last_window() {
     const std::string key = manifest_key(context_.path, pointer_.k);
     const auto last = co_await read_manifest(context_, lease_, key);
@@ -120,6 +125,7 @@ class Continuation {
     if (last->bounds.k != pointer_.k || last->bounds.t_end < pointer_.t_end ||
         last->queue != context_.queue || last->sink != unit().sink)
       co_return cannot_read(key, "it is not a later window of this sink and queue");
+
     pointer_.t_end = last->bounds.t_end;
     pointer_.manifest = key;
     pointer_.records = last->records;
@@ -135,12 +141,14 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // The first window that names the inventory is the one that committed it.
+  // Sets `expired_before` and `maintained_k` from the lake's inventory. The maintenance window that committed
+  // an inventory is the first window whose manifest names it.
   Task<std::optional<RunStop>> read_maintenance() {
     if (pointer_.inventory.empty()) co_return std::nullopt;
     const auto inventory = co_await read_inventory(context_, lease_, pointer_.inventory);
     if (!inventory) co_return inventory.error();
     pointer_.expired_before = inventory->expired_before;
+
     std::uint64_t& k = pointer_.maintained_k;
     if (old_.inventory == pointer_.inventory) co_return std::nullopt;
     for (k = std::min(inventory->through_k + 1, pointer_.k); k < pointer_.k; ++k) {
@@ -151,12 +159,14 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // The table writer checks this table, and adds the windows that it lacks.
+  // Takes the pointer's table from the version hint. The hint may be out of date, but TableWriter checks the
+  // table when it loads it, and adds the windows that it lacks.
   Task<std::optional<RunStop>> read_hint() {
     constexpr std::uint64_t kVersionHintBytesMax = 1024;
     const std::string table = table_key(context_.path), key = iceberg::version_hint_of(table);
     const auto hint = co_await get_object(context_, lease_, key, kVersionHintBytesMax);
     if (!hint) co_return hint.error();
+
     const std::string metadata = iceberg::hinted_metadata(table, hint->value_or(""));
     if (iceberg::snapshot_of(metadata) && is_table_file_key(context_.path, metadata))
       pointer_.table = iceberg::location_of(unit().bucket, metadata);
@@ -164,31 +174,40 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Objects without a manifest get the intent of another writer, whose redo keeps them.
+  // The other broker may have stopped during an upload, and left objects without a manifest. This makes up an
+  // intent for their window, marked with `other_writer`, so that its redo keeps those objects.
   Task<std::optional<RunStop>> find_unfinished_window() {
     const auto key = co_await find_later_object(context_, lease_, pointer_.k + 1, pointer_.t_end);
     if (!key) co_return key.error();
     const WindowBounds bounds = bounds_in_key(*key);
     if (key->empty() || (stored_.point.intent && stored_.point.intent->bounds == bounds))
       co_return std::nullopt;
+
     const bool follows =
         bounds.k == pointer_.k + 1 && bounds.t_start >= pointer_.t_end && bounds.t_start < bounds.t_end;
     if (!follows || !key->starts_with(window_prefix(context_.path, unit().align, bounds)) ||
         !key->ends_with(lake::extension(unit().kind)))
       co_return cannot_read(
           *key, "it has no manifest, and is not of the next window with the current settings; remove it");
+
     WindowFormat format{unit().kind, unit().layout};
     if (format.kind.format == lake::Format::parquet) format.columns = pointer_.columns;
     if (unit().decodes(context_.queue) && pointer_.decoding.schema_row > 0)
       format.decoding = Decoding{context_.sink.schemas->source(), pointer_.decoding.schema_row,
                                  json_bytes_max(context_.sink.node)};
     unfinished_ = make_intent(bounds, format, lake::writer_string(format.kind, context_.sink.version));
-    unfinished_->details = {unit().bucket, context_.path.prefix, std::string(name_of(unit().align)), 0, {},
-                            true};
+    unfinished_->details = {.bucket = unit().bucket,
+                            .prefix = context_.path.prefix,
+                            .align = std::string(name_of(unit().align)),
+                            .records = 0,
+                            .offsets = {},
+                            .other_writer = true};
     co_return std::nullopt;
   }
 
-  // `queenctl lake restore` leaves its cursors in this namespace. They do not name their queues.
+  // Refuses to continue if `queenctl lake restore` has pushed a lake's records into this broker, because they
+  // would be mirrored again. That command leaves its cursors in a KV namespace. They do not name their
+  // queues, so any row there counts.
   Task<std::optional<RunStop>> check_not_refilled() {
     machine::KvOp list = kv_list("");
     list.ns = machine::kRestoreNamespace;
@@ -202,7 +221,7 @@ class Continuation {
         "restore`, so records could be in it twice. Set another QUEEN_S3_PREFIX"};
   }
 
-  // Comparing it with the log.
+  // The second phase compares the log with the windows that are taken over.
 
   Task<std::optional<RunStop>> compare_with_log() {
     const std::int64_t lake_end = unfinished_ ? unfinished_->bounds.t_end : pointer_.t_end;
@@ -214,8 +233,9 @@ class Continuation {
                       "continue again, or start a new lake",
                       iso_micros(lake_end))};
 
-    // What `latest` skipped is counted already. The losses of an earlier continuation may not be reported
-    // yet.
+    // The comparison begins where this broker's own mirroring ends. Records before the start that `latest`
+    // chose are already counted as skipped. It begins earlier if a previous continuation has left losses
+    // unreported.
     const std::int64_t own_end = old_.k > 0 ? old_.t_end : stored_.chosen_start.value_or(0);
     const std::int64_t from = std::min(own_end, old_.unreported_from.value_or(own_end));
     const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
@@ -241,7 +261,7 @@ class Continuation {
                 comparison_.missing, comparison_.example.from, json_string(comparison_.example.partition))};
   }
 
-  // Rewriting the KV documents.
+  // The third phase collects the changes to the KV documents in `ops_`.
 
   Task<std::optional<RunStop>> rewrite_state() {
     std::optional<RunStop> stop;
@@ -255,9 +275,11 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Finds what the other broker lost, and the restores that it and this log have in common.
+  // Counts the records that the newer windows report as lost, and takes over the abandoned spans of earlier
+  // restores that also apply to this log.
   Task<std::optional<RunStop>> read_newer_windows() {
-    // An inventory does not say which of its losses are new, so it gives the total.
+    // An inventory does not say which of its losses are new. So if the inventory has changed, the losses of
+    // the whole lake are counted; otherwise those of the newer windows are added to the stored count.
     const bool only_new = old_.inventory == pointer_.inventory;
     lost_in_lake_ = only_new ? stored_.lost.records - stored_.lost.uncommitted : 0;
 
@@ -292,7 +314,8 @@ class Continuation {
     if (lost.records > stored_.lost.records)
       ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(lost), std::nullopt));
 
-    // Otherwise the run that begins a queue counts these.
+    // The run that begins a queue counts the records in the bases of a compacted topic as skipped. A queue
+    // that begins by a continuation has no such run, so they are counted here.
     const LossCount skipped{
         .queue = context_.queue,
         .records = old_.k == 0 ? context_.sink.calls.compacted_records(context_.queue) : 0};
@@ -304,6 +327,7 @@ class Continuation {
   void replace_documents() {
     pointer_.continued_k = pointer_.k;
     pointer_.abandoned.push_back(abandoned_);
+
     const std::string intent = intent_key(unit().sink, context_.queue);
     ops_.push_back(unfinished_ ? kv_put(intent, encode(*unfinished_), std::nullopt)
                                : kv_delete(intent, std::nullopt));
@@ -313,13 +337,16 @@ class Continuation {
                                      std::nullopt, stored_.committed_version));
   }
 
-  // The columns document has to follow the lake's columns, or the sink would ignore it.
+  // Rewrites the queue's columns document as a valid successor of the lake's typed columns, because the sink
+  // ignores any other document.
   Task<std::optional<RunStop>> update_columns() {
     const lake::Columns& seen = old_.columns;
     if (seen == pointer_.columns) co_return std::nullopt;
+
     const std::string key = columns_key(context_.queue);
     const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
+
     const machine::KvFound row = read->row.value_or(machine::KvFound());
     auto next = parse_columns_document(row.value);
     if (next && row.updated_at >= abandoned_.to)
@@ -331,17 +358,20 @@ class Continuation {
                         "the lake cannot be continued until the typed columns that were set after the "
                         "restore fit those of its table: " +
                             next.error().what};
+
     ops_.push_back(kv_put_required(key, encode_columns_document(*next), std::nullopt, row.version));
     co_return std::nullopt;
   }
 
-  // The retention of the backup may have been raised since, and would delete what the operator meant to keep.
+  // Deletes a table policy that came from the backup. The operator may have raised the retention since, and
+  // the old value would delete records that were meant to be kept.
   Task<std::optional<RunStop>> drop_old_policy() {
     const std::string key = table_policy_key(context_.queue);
     const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
     const auto& row = read->row;
     if (!row || row->updated_at >= context_.sink.started_at_us) co_return std::nullopt;
+
     ops_.push_back(kv_delete(key, row->version));
     if (const auto policy = parse_table_policy(row->value); policy && policy->retention_seconds > 0)
       context_.log.warn("table_retention_turned_off",
@@ -357,7 +387,7 @@ class Continuation {
   Committed pointer_ = old_;
   LogComparison comparison_;
   AbandonedSpan abandoned_;         // from where the log parted from the lake to the lake's end
-  std::uint64_t lost_in_lake_ = 0;  // records that its manifests name
+  std::uint64_t lost_in_lake_ = 0;  // records that the lake reports as lost
   std::optional<Intent> unfinished_;
   std::vector<machine::KvOp> ops_;
 };

@@ -5,11 +5,22 @@
 // reads them, and retention stops waiting for them. That is true of a plain backup, but not of a log that got
 // records of its own. So the log is first compared with the windows that are taken over (log_comparison.h).
 //
-// - A record that the log has and the lake lacks cannot be mirrored any more, because the window of its time
-//   is written. The continuation is refused, unless the operator accepts the loss.
-// - The rows after the last record that both have are from another log. They become an AbandonedSpan.
-// - Records that have left the log since that last one were never mirrored. Committed::unreported_from makes
-//   the next run look for them, and for the accepted ones, until a manifest has named them all as lost.
+//            restored pointer        new pointer
+//                  |                     |
+//   lake   a  b  c | d  e     x  y    z  |
+//   log    a  b  c | d  e  f       q     | r  s      (log time runs to the right)
+//
+// - A record that the log has and the lake lacks (f and q) cannot be mirrored any more, because the window of
+//   its time is written. The continuation is refused, unless the operator accepts the loss.
+// - The rows after the last record that both have (x, y and z) are from another log, and this log may give
+//   their offsets to other records. Their times are stored in the pointer as an AbandonedSpan, so that no
+//   reader takes them for records of this log.
+// - Records that are newer than the last shared one and have already left the log were never mirrored.
+//   Committed::unreported_from makes the next run look for them, and for the accepted ones, until a manifest
+//   has named them all as lost.
+//
+// So each record of the log that is older than the new pointer is in the lake or is reported as lost, and
+// mirroring resumes with r. All of this takes effect in one fenced KV write, so a crash leaves the old state.
 #pragma once
 
 #include "sink/commit/restore.h"
@@ -21,7 +32,7 @@ namespace queen::sink {
 Task<std::optional<RunStop>> continue_lake(QueueContext& context, Lease& lease, const Restored& stored,
                                            ContinueRequest request);
 
-// Waits for `us`, an interrupt or such a request.
+// Waits until `us` have passed, the task is interrupted, or there is a request at continue_key().
 Task<void> wait_for_continuation(QueueContext& context, std::int64_t us);
 
 }  // namespace queen::sink

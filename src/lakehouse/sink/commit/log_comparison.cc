@@ -125,7 +125,7 @@ class LogComparer {
 
   const Bounds& bounds() const { return context_.sink.node.bounds; }
 
-  // Reading the log.
+  // The first half of the class reads the log into `batch_`.
 
   Task<std::optional<RunStop>> read_log() {
     ChangedRequest request{.since_us = from_,
@@ -140,7 +140,8 @@ class LogComparer {
       if (page->safe_time < to_)
         co_return RunStop{QueueState::fenced, "the log has yet to reach the end of the lake"};
 
-      // The last page is repeated until it has brought all tombstones.
+      // The last page is requested again until it has brought all tombstones. Its partitions are read only
+      // once.
       const bool repeated = !request.tombstones_after.empty();
       for (const ChangedRow& row : repeated ? std::span<const ChangedRow>() : page->partitions) {
         auto stop = co_await read_partition(row);
@@ -190,7 +191,7 @@ class LogComparer {
     co_return std::nullopt;
   }
 
-  // Returns an offset that no record of the compared times precedes.
+  // Returns an offset at or before the partition's first record at or after the time `from_`.
   Task<tl::expected<std::uint64_t, RunStop>> find_first_offset(const ChangedRow& row) {
     if (row.created_at >= from_) co_return row.log_start;
     Seek seek(row.name, {.log_start = row.log_start, .last_offset = row.last_offset}, from_);
@@ -229,7 +230,7 @@ class LogComparer {
       out_.newest_shared = std::max(out_.newest_shared, {ts});
   }
 
-  // Searching the lake.
+  // The second half looks for the records of `batch_` in the lake.
 
   Task<std::optional<RunStop>> search_lake_if_full() {
     const std::uint64_t bytes_max =

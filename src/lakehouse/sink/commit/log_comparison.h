@@ -26,11 +26,11 @@ struct LogComparison {
   // The records that the log has and the lake lacks. A file that cannot be read has no records.
   std::uint64_t missing = 0;
   OffsetRange example = {};  // one of them
-  // Those of them that no manifest names as lost, and the time of the oldest.
+  // The missing records that no manifest names as lost, and the time of the oldest of them.
   OffsetRanges unreported = {};
   std::int64_t oldest_unreported = INT64_MAX;
-  // The time of the newest record that both have. Its window was written from a log that equalled this one
-  // up to then.
+  // The time of the newest record that both the log and the lake have. Up to that time, the log that wrote
+  // the lake was the same as this one.
   std::optional<std::int64_t> newest_shared = {};
 };
 

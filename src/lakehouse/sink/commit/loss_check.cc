@@ -22,10 +22,12 @@ void LossCheck::restored(const Restored& restored) {
     checkpoint_end_ = point.checkpoint->t_end;
     floor_k_ = std::min(floor_k_, checkpoint_k_);
   }
+
   mirrored_since_ = restored.mirrored_since;
   baseline_ = restored.baseline.value_or(Baseline());
   if (!point.intent) return;
-  // The intent shows where a partition that the baseline lacks was read from.
+
+  // For a partition that is not in the baseline, the lowest offset in the intent shows where mirroring began.
   Baseline read_from;
   for (const OffsetRange& range : point.intent->details.offsets) {
     std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
@@ -40,20 +42,25 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
   newest_key_ = std::move(manifest_key);
 }
 
+// Moves each open candidate past the offsets of its partition in `committed`.
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
-    // A lost range is dated by the creation of its partition, which only an abandoned log may have had.
+    // The `ts_min` of a lost range is the creation time of its partition. If that is in an abandoned span,
+    // the partition may have existed only in the other log, so the range applies only to one created at the
+    // same time.
     const bool abandoned = source != Source::file && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       if (abandoned && candidate.range.ts_min != range.ts_min) continue;
 
-      // An abandoned log had other records at the offsets before this range, so it says nothing about them.
+      // A range that an abandoned log reported does not show that the offsets before it were mirrored from
+      // this log. It only keeps its own offsets from being counted twice.
       if (source == Source::maybe_abandoned_lost) {
         candidate.counted.push_back(range);
         continue;
       }
+
       candidate.found = true;
       if (source == Source::file) candidate.in_file = true;
       candidate.range.from = std::max(candidate.range.from, range.to + 1);
@@ -61,8 +68,8 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source so
   }
 }
 
-// Leaves out abandoned rows, whose offsets the log has given to other records. They can directly follow its
-// own rows, in the window in which its backup ends.
+// Reads an object's offsets without the rows of abandoned spans, because this log has given their offsets to
+// other records. One object can have both kinds of rows, in the window in which the backup ends.
 Task<tl::expected<StoredObject, RunStop>> LossCheck::read_own_rows(std::string key) {
   const auto is_own = [this](const lake::ReadRecord& row) { return !is_abandoned(abandoned_, row.ts); };
   return read_object(context_, lease_, std::move(key), Layout::merged, is_own);
@@ -85,12 +92,14 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
     cached_bytes_ += encode(*read).size();
     manifests_[k] = std::move(*read);
   }
+
   const Manifest& manifest = manifests_[k];
   const bool abandoned = is_abandoned(abandoned_, manifest.bounds.t_end - 1);
   apply(manifest.lost, open, abandoned ? Source::maybe_abandoned_lost : Source::lost);
   for (const ManifestObject& object : manifest.objects) {
     if (object.run && abandoned_.empty()) {
-      // The manifest suffices if the partition existed throughout the window.
+      // The manifest has the offsets of an object with a single partition. The object need not be read if the
+      // partition existed throughout the window, because they cannot then be those of another incarnation.
       const auto [first, end] = open.equal_range(object.run->partition);
       if (std::all_of(first, end, [&](const auto& one) {
             return one.second.range.ts_min <= manifest.bounds.t_start &&
@@ -100,10 +109,12 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
         continue;
       }
     }
+
     if (objects_.contains(object.key)) {
       apply(objects_[object.key], open);
       continue;
     }
+
     auto read = co_await read_own_rows(object.key);
     if (!read) co_return std::move(read.error());
     apply(read->offsets, open);
@@ -113,7 +124,8 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   co_return std::nullopt;
 }
 
-// Giving up may report mirrored records as lost, so even a refusal is retried.
+// Giving up on a window may report mirrored records as lost, so even an error that seems permanent is retried
+// a few times.
 Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Attempt& read) {
   for (int attempt = 1;; ++attempt) {
     if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
@@ -127,6 +139,7 @@ Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Atte
   }
 }
 
+// Returns the earliest time that a record of the candidate can have.
 std::int64_t LossCheck::search_from(const Candidate& candidate) const {
   return std::max(candidate.range.ts_min, candidate.after_checkpoint ? checkpoint_end_ : 0);
 }
@@ -141,14 +154,16 @@ bool LossCheck::may_have_candidate(const LiveFile& file, const Candidates& open)
   });
 }
 
-// The objects of these windows may have been merged or have expired, so files are chosen by time. Leaves the
-// candidates open if it cannot finish. A lost range does not end the search: the records after it may have
-// been merged into an earlier page, or have expired.
+// Searches the windows that the inventory stands for. Their objects may have been merged or have expired, so
+// files are chosen by time. Leaves the candidates open if it cannot finish. A lost range does not end the
+// search for a partition, because the records after it may have been merged into an earlier page, or have
+// expired.
 Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& inventory, Candidates& open,
                                                          Losses& out) {
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   std::int64_t from = INT64_MAX;
   for (const auto& [partition, candidate] : open) from = std::min(from, search_from(candidate));
+
   std::uint64_t files_read = 0;
   for (auto entry = inventory.pages.rbegin(); entry != inventory.pages.rend(); ++entry) {
     if (entry->max_ts < from) continue;
@@ -175,6 +190,7 @@ void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& o
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
     if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
       continue;
+
     const bool covered = search_from(candidate) >= inventory.expired_before &&
                          inventory.first_k <= (candidate.after_checkpoint ? checkpoint_k_ : 0) + 1;
     if (candidate.in_file || covered) {
@@ -185,6 +201,8 @@ void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& o
   }
 }
 
+// Adds the offsets of a candidate that no window has to `out`. If the partition is older than the mirroring
+// of its queue and was never found, its first offsets did not belong in the lake, and are left out.
 void LossCheck::settle(const Candidate& candidate, Losses& out) {
   OffsetRange range = candidate.range;
   if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
@@ -195,6 +213,7 @@ void LossCheck::settle(const Candidate& candidate, Losses& out) {
       range.from = candidate.mirrored_from;
     }
   }
+
   if (range.from > range.to) return;
   for (OffsetRange& lost : subtract({range}, candidate.counted)) out.lost.push_back(std::move(lost));
 }
@@ -226,15 +245,18 @@ Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Ca
       return searched;
     });
     if (open.empty() || k <= floor_k_) break;
+
     const bool summarized = k <= root.through_k;
     const Attempt search = [&] {
       return summarized ? search_inventory(root, open, out) : search_window(k, key, open);
     };
     auto stop = co_await with_retries(k, search);
     if (stop && stop->state != QueueState::failed) co_return stop;
-    // An expired or archived window must not stop the queue: the search ends above it.
+    // A window that has expired or was archived must not stop the queue. This search and later ones end at
+    // it.
     if (stop && !summarized) floor_k_ = k;
     if (stop || summarized) break;
+
     const Manifest& manifest = manifests_.at(k);
     end = manifest.bounds.t_start;
     key = previous_manifest_key(manifest, key);
@@ -262,6 +284,7 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
       out.unknown.push_back(candidate.range);
     }
   }
+
   limit_caches(decoding_bytes_max(context_.sink) / std::max<std::size_t>(context_.sink.queues, 1));
   co_return out;
 }

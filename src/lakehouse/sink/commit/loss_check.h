@@ -1,9 +1,24 @@
-// Decides which offsets removed from the log are lost: those that no committed window contains or already
-// reports as lost. Committed windows cover a prefix of each partition (see PartitionTable::take_window), so
-// windows are read newest first, and the search for a partition ends at the first one that mentions it.
+// Decides which of the offsets that have left the log are lost, that is, in no committed window.
 //
-// Expiry removes that evidence, and a checkpoint takes its place: no expiry is committed without one of the
-// window before it (QueueRun::maintain), and no transient error makes a later run start without it (restore).
+// A new owner knows the time at which the lake ends, but a partition's offset there only as of the last
+// checkpoint, if there is one. If retention or a deletion has since removed later offsets, the log no longer
+// has their timestamps, and cannot tell whether an earlier owner mirrored them. Reporting all of them would
+// raise false alarms, and reporting none would hide a gap. So the lake is searched for them.
+//
+// Committed windows cover a prefix of each partition, with records or with lost ranges (see
+// PartitionTable::take_window). So windows are read newest first, and the search for a partition ends at the
+// first window that mentions it. The offsets after those of that window are lost:
+//
+//   checkpoint 40: next offset 100     window 42: 100..149     window 43: none     log starts at 180
+//   removed: 100..179  ->  lost: 150..179
+//
+// Partitions that had the same name at different times are told apart by the times in an OffsetRange. The
+// search is bounded, and a window may be unreadable. Offsets that it cannot decide count as lost if they
+// follow a checkpoint, and are otherwise reported as an *unknown loss*.
+//
+// The table's retention removes old files, and with them the evidence that their records were mirrored. A
+// checkpoint takes its place: an expiry is committed only after a checkpoint of the window before it
+// (QueueRun::commit_maintenance), and no transient error makes a later run start without that checkpoint.
 #pragma once
 
 #include <cstdint>
@@ -22,7 +37,7 @@ class LossCheck {
  public:
   LossCheck(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // Records that a redo has committed a window of an earlier run.
+  // Makes the search begin at `window`, which an earlier run began and this run has committed by a redo.
   void inherit(const CommitAction& window, std::string manifest_key);
   // See Restored::mirrored_since.
   std::int64_t mirrored_since() const { return mirrored_since_; }
@@ -37,10 +52,11 @@ class LossCheck {
   Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed, std::string inventory);
 
  private:
+  // A removed range whose search has not ended.
   struct Candidate : RemovedRange {
     bool found = false;         // a window contains the partition; range.from has moved past it
     bool in_file = false;       // it was found in a file, not only in a lost range
-    OffsetRanges counted = {};  // by the broker of an abandoned log
+    OffsetRanges counted = {};  // offsets that the broker of an abandoned log has counted as lost
   };
   using Candidates = std::multimap<std::string, Candidate>;  // by partition
 
@@ -68,11 +84,13 @@ class LossCheck {
   std::int64_t mirrored_since_ = INT64_MAX;
   Baseline baseline_;
   std::vector<AbandonedSpan> abandoned_;
+
   // Download caches.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;
-  std::uint64_t cached_bytes_ =
-      0;  // near decoding_bytes_max() in a search; afterwards this queue's share of it
+  // The size of both caches. It is limited to about decoding_bytes_max() during a search, and to this queue's
+  // share of that between searches.
+  std::uint64_t cached_bytes_ = 0;
 };
 
 }  // namespace queen::sink

@@ -41,6 +41,7 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
              mirror_key(context.sink.unit.sink, context.queue),
              continue_key(context.sink.unit.sink, context.queue),
              mirror_all_key(context.sink.unit.sink)};
+
   using Read = tl::expected<Rows, RunStop>;
   const auto attempt = [&]() -> Attempt<Read> {
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
@@ -68,6 +69,7 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
       if (intent) out.point.intent = std::move(*intent);
       if (!intent) context.log.warn("intent_unreadable", {{"error", intent.error().what}});
     }
+
     if (row.key == committed_name) {
       out.committed_version = row.version;
       auto committed = parse_committed(row.value);
@@ -79,6 +81,8 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
       out.point.committed = std::move(*committed);
     }
   }
+
+  // The intent stays stored after its commit, so it counts only if it is for the window after the pointer.
   if (out.maintenance && !(out.point.committed && out.maintenance->k == out.point.committed->k + 1))
     out.maintenance.reset();
   return std::nullopt;
@@ -95,6 +99,8 @@ std::optional<RunStop> load_start(const Rows& rows, const std::string& key,
   return std::nullopt;
 }
 
+// Reads the rows that say which records belong in the lake: since when the queue is mirrored, and its
+// baseline.
 void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
   const std::string& sink = context.sink.unit.sink;
   Result<std::int64_t> start = Error{Errc::not_found, ""};
@@ -110,7 +116,8 @@ void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
   if (start) out.chosen_start = out.mirrored_since = *start;
 }
 
-// Call it after load_pointers(). The total continues from the acknowledged count if its own row is unusable.
+// Call it after load_pointers(). If the row with the total is missing or corrupt, the total continues from
+// the count that an operator last acknowledged.
 void load_loss_count(const QueueContext& context, const Rows& rows, Restored& out) {
   const std::string& sink = context.sink.unit.sink;
   out.lost.queue = context.queue;
@@ -121,7 +128,9 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
     context.sink.board.add_loss_count(row.key, row.value);
     const LossCount count = parse_loss_count(row.value).value_or(LossCount());
     out.lost.records = std::max(out.lost.records, count.records);
-    // An earlier version commits windows without updating the row.
+
+    // An earlier version of the sink commits windows without updating the total's row. So its uncommitted
+    // losses are used only if the row was written at the pointer's window.
     const bool current = count.k == (out.point.committed ? out.point.committed->k : 0);
     if (!current || row.key != loss_total_key(sink, context.queue)) continue;
     out.lost.uncommitted = count.uncommitted;
@@ -135,6 +144,8 @@ const Intent* pending_intent(const RestorePoint& point) {
   return point.intent && point.intent->bounds.k == committed_k + 1 ? &*point.intent : nullptr;
 }
 
+// Sets `out.start`. With QUEEN_S3_START=new, a queue that was created after the sink's first start is
+// mirrored from its beginning, and an older queue from now on.
 Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, const Rows& rows,
                                            Restored& out) {
   const UnitSettings& unit = context.sink.unit;
@@ -142,11 +153,14 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
   if (unit.start == StartFrom::earliest || out.point.committed) co_return std::nullopt;
   if (auto stop = load_start(rows, start_key(unit.sink, context.queue), out.point.start)) co_return stop;
   if (unit.start == StartFrom::latest || out.point.start) co_return std::nullopt;
+
   std::optional<std::int64_t> first_start;
   if (auto stop = load_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
-  // Earlier versions stored one node's wall clock. If that was ahead of log time, new queues would seem old.
+  // Earlier versions stored one node's wall clock as the first start. If that clock was ahead of log time,
+  // new queues would seem old, so the value is limited to the log time of its row.
   for (const machine::KvFound& row : rows)
     if (row.key == first_start_key(unit.sink)) first_start = std::min(first_start, {row.updated_at});
+
   ChangedRequest request;
   request.limit = 1;
   request.with_queue_created_at = true;
@@ -187,7 +201,9 @@ Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease
     if (object->empty()) co_return std::nullopt;
     key = std::move(*object);
   }
-  // Another node may have taken the lease and written the window since the pointer was read.
+
+  // Another node may have taken the lease and written the window since the pointer was read. The bucket is
+  // ahead only if this node still holds the lease.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return bucket_ahead(context.path, key);
@@ -197,8 +213,9 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
   context.log.warn("checkpoint_unreadable", {{"error", why}});
 }
 
-// Without a checkpoint more of the log is reread, so only throttling is worth a retry. But once records have
-// expired, nothing else shows that they were mirrored, so every error is.
+// Decides whether a failed request for a checkpoint is retried. Normally a run without a checkpoint only
+// rereads more of the log, so only throttling is worth a retry. But once records have `expired` from the
+// table, only the checkpoint shows that they were mirrored, so every error is retried.
 struct CheckpointRetries {
   bool expired = false;
   int retries_left = INT_MAX;
@@ -209,10 +226,12 @@ struct CheckpointRetries {
   Task<bool> wait(QueueContext& context, Lease& lease, const s3::S3Error& error) {
     const bool again = error.throttled || (expired && (error.retriable || refusals++ < kRefusalRetriesMax));
     if (!again || retries_left-- == 0 || interrupted(context, lease)) co_return false;
+
     context.record_error("get_failed", format_error("checkpoint", error));
     const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
     co_await context.interrupt.pause(std::max(kSecondUs, us));
-    // This returns once the bucket answers, so an outage of any length uses one retry.
+
+    // head_object() returns only once the bucket responds, so an outage of any length uses up one retry.
     const std::string any_key = manifest_key(context.path, 1);
     if (expired) std::ignore = co_await head_object(context, lease, any_key);
     co_return !interrupted(context, lease);
@@ -222,7 +241,7 @@ struct CheckpointRetries {
 // Returns the highest checkpoint number up to `k_max`.
 Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
                                                      CheckpointRetries retries) {
-  // Shipping must not depend on LIST.
+  // The retries are limited, because mirroring must go on even if the bucket never allows a listing.
   retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
   const std::function fetch = [&](std::string after) -> Task<ListedPage> {
     while (!interrupted(context, lease)) {
@@ -236,6 +255,7 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
     }
     co_return ListedPage();
   };
+
   std::optional<std::uint64_t> newest;
   const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
     for (const std::string& key : keys)
@@ -248,13 +268,15 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   co_return listed == Listed::done ? newest : std::nullopt;
 }
 
-// A run keeps the position of a partition that does not exist, so all queues of a sink share one limit.
+// Charges the memory for a checkpoint's positions. A run keeps even the positions of partitions that do not
+// exist, and a tenant may control the bucket, so the checkpoints of all queues of a sink share one limit.
 Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
   std::uint64_t changes = checkpoint.changes.size();
   for (const CheckpointPart& part : checkpoint.parts) changes += part.count;
   std::uint64_t bytes = changes * detail::PositionLog::kEntryBytes;
   for (const CheckpointPosition& position : checkpoint.positions)
     bytes += detail::restored_bytes_of(position);
+
   if (context.sink.checkpoint_bytes + bytes > decoding_bytes_max(context.sink))
     return Error{Errc::full,
                  fmt::format("the checkpoints of this sink exceed the size limit{}", kSizeLimitRemedy)};
@@ -271,6 +293,7 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
     if (!again) break;
     object = co_await context.sink.store.get(key, kCheckpointBytesMax);
   }
+
   if (!object.ok()) {
     warn_checkpoint(context, format_error("get " + key, *object.error));
     co_return std::nullopt;
@@ -279,6 +302,7 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
     warn_checkpoint(context, key + " is listed but does not exist");
     co_return std::nullopt;
   }
+
   const std::uint64_t limit = decoding_bytes_max(context.sink);
   constexpr std::size_t kStoredPositionBytes = 8;  // a low estimate
   Result<Checkpoint> decoded;
@@ -290,7 +314,8 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
   co_return std::nullopt;
 }
 
-// Returns whether the queue is deleted and has no tombstones. It starts a run every few seconds.
+// Returns whether the queue is deleted and has no tombstones. Such a queue starts a run every few seconds,
+// which should not download a large checkpoint each time.
 Task<bool> needs_no_positions(QueueContext& context) {
   ChangedRequest request;
   request.limit = 1;
@@ -304,9 +329,10 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   CheckpointRetries retries;
   retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
   const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
-  // After `lake continue`, its positions may be past offsets that the restored log has given to other
-  // records.
+  // A checkpoint of a window that `lake continue` took over is not used. It was written from another log, so
+  // its positions may be past offsets that this log has given to other records.
   if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
+
   const std::string key = checkpoint_key(context.path, *k);
   auto checkpoint = co_await get_checkpoint(context, lease, key, retries);
   if (!checkpoint) co_return std::nullopt;
@@ -314,6 +340,7 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
     const bool unneeded = co_await needs_no_positions(context);
     if (unneeded) co_return std::nullopt;
   }
+
   Status usable = Error{Errc::corrupt, "its window number is ahead of the commit pointer"};
   if (checkpoint->k <= last.k) usable = reserve_positions(context, *checkpoint);
   for (CheckpointPart& part : checkpoint->parts) {
@@ -325,6 +352,7 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
     if (part.hash != named.hash || part.count != named.count)
       usable = Error{Errc::corrupt, part_key + " has other contents"};
   }
+
   if (usable) co_return checkpoint;
   context.record_error("checkpoint_skipped", key + " is skipped: " + usable.error().what);
   co_return std::nullopt;
@@ -357,6 +385,7 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
     std::uint64_t& end = ends[{range.partition, range.ts_min}];
     if (range.ts_min != 0) end = std::max(end, range.to + 1);
   }
+
   ChangedRequest request;
   while (true) {
     const auto page = co_await context.sink.calls.changed(context.queue, request);
@@ -366,6 +395,7 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
       co_await context.interrupt.pause(kSecondUs);
       continue;
     }
+
     for (const ChangedRow& row : page->partitions) {
       const auto end = ends.find({row.name, row.created_at});
       if (end != ends.end() && row.log_start < end->second)
@@ -376,18 +406,20 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
   }
 }
 
-// The window of another data directory can have the same bounds as `intent`, for example at the end of an
-// hour.
+// Fails if the `finished` upload of `intent` was written from another data directory. Equal bounds do not
+// rule that out: for example, every broker closes a window at the end of an hour.
 Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, Lease& lease,
                                                          const Committed& pointer, const Intent& intent,
                                                          const Manifest& finished) {
-  // After a continuation, a window may report records as lost that the log still has.
+  // The lost ranges are not checked after a continuation, because a window then reports the records that the
+  // operator gave up, which the log still has.
   if (!finished.lost.empty() && !pointer.unreported_from) {
     auto ahead = co_await check_lost_are_gone(context, lease, finished);
     if (ahead) co_return ahead;
   }
 
-  // A redo has fewer records only if the log has lost them. The intent of a continuation has no count.
+  // A manifest has fewer records than its intent only if the log that redid the window had lost them, so this
+  // log must lack them too. The intent that a continuation makes up has no record count to compare.
   if (finished.records == intent.details.records || intent.details.records == 0) co_return std::nullopt;
   const WindowBounds& bounds = finished.bounds;
   const Committed window{
@@ -462,17 +494,21 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   bool maintained = false;
   std::optional<RunStop> stop = interrupted(context, lease);
   if (stop) co_return tl::unexpected(*stop);
+
   const KeysVisitor visit = [&](const auto& keys, std::string& after) -> Task<bool> {
     const auto found =
         std::ranges::find_if(keys, [k](const std::string& key) { return window_of_key(key) >= k; });
     if (found != keys.end()) later = *found;
     maintained = later.empty() && std::ranges::count(keys, maintained_key(context.path)) > 0;
+
+    // The next page skips the remaining objects of earlier windows in the same folder.
     if (window_of_key(after)) after = std::max(after, first_beside(after));
     if (later.empty() && !maintained) stop = interrupted(context, lease);
     co_return later.empty() && !maintained && !stop;
   };
   const auto listed = co_await each_page(context, lease, prefix, first, visit);
   if (!listed || stop) co_return tl::unexpected(stop ? *stop : listed.error());
+
   if (maintained || *listed == Listed::unavailable)
     co_return co_await find_later_marker(context, lease, context.path, k);
   co_return later;
@@ -496,10 +532,13 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
   load_loss_count(context, *rows, out);
   load_coverage(context, *rows, out);
+
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // A pending intent explains one more manifest, under its own prefix.
+  // A pending intent explains the window after the pointer, which is checked by its redo instead.
   const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
   const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
+
+  // An operator's request rewrites the documents, so the recovery then starts again.
   const auto request =
       std::ranges::find(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key);
   if (request != rows->end()) {
@@ -514,7 +553,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   if (stop) co_return tl::unexpected(std::move(*stop));
   context.absent_manifest_k = unexplained_k;
 
-  // The lake is this queue's only store of old messages, so it must not skip any.
+  // A queue that is read beyond retention needs all its messages in the lake, so it begins with the oldest
+  // whatever QUEEN_S3_START says.
   if (committed_k == 0 && !out.point.start && context.sink.calls.reads_beyond_retention(context.queue))
     out.start = StartFrom::earliest;
   co_return out;
@@ -526,15 +566,18 @@ Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext&
   auto text = co_await get_manifest_text(context, lease, key);
   if (!text) co_return tl::unexpected(std::move(text.error()));
   if (!*text) co_return std::optional<Manifest>();
+
   auto manifest = parse_manifest_at(key, **text);
   if (!manifest) context.log.warn("manifest_unreadable", {{"key", key}, {"error", manifest.error().what}});
   if (manifest && manifest->bounds != intent.bounds)
     co_return tl::unexpected(bucket_ahead(context.redo_path, key));
   if (!manifest || !matches(*manifest, intent, context.sink.unit.sink, context.path))
     co_return std::optional<Manifest>();
+
   const auto missing = co_await find_missing_object(context, lease, manifest->objects);
   if (!missing) co_return tl::unexpected(missing.error());
   if (!missing->empty()) co_return std::optional<Manifest>();
+
   auto ahead = co_await check_written_from_this_log(context, lease, pointer, intent, *manifest);
   if (ahead) co_return tl::unexpected(std::move(*ahead));
   co_return std::optional<Manifest>(std::move(*manifest));
@@ -547,12 +590,14 @@ Task<void> warn_if_alignment_changed(QueueContext& context, Committed last) {
   if (!check_json_limit(**object.value, decoding_bytes_max(context.sink))) co_return;
   auto manifest = parse_manifest(**object.value);
   if (!manifest || manifest->objects.empty()) co_return;
+
   const std::string& key = manifest->objects.front().key;
   const auto day = key.rfind("/dt=");
   if (day == std::string::npos) co_return;
   const auto next = key.find('/', day + 1);
   const bool by_hour = next != std::string::npos && key.compare(next, 6, "/hour=") == 0;
   if (by_hour == (context.sink.unit.align != Align::day)) co_return;
+
   context.log.warn(
       "alignment_changed",
       {{"prefix", context.path.prefix},

@@ -1,4 +1,28 @@
-// Recovers a queue's state for a new owner: KV documents, the newest usable checkpoint and finished uploads.
+// Recovers a queue's state for a new owner, and checks that the bucket belongs to that state.
+//
+// The state is two KV rows, the commit pointer and the intent (commit_sequence.h). A checkpoint in the bucket
+// adds the offset of each partition. Without a checkpoint no record is mirrored twice either: the engine then
+// rereads the log and drops the records that are older than the pointer.
+//
+// The rows and the bucket can be restored from different times, or belong to different brokers. Mirroring on
+// would then overwrite or duplicate records, or hide a gap. So before anything is written, the bucket must
+// have exactly the windows that the rows explain. With the pointer at k:
+//
+//   window k       must have its manifest; if not, the bucket is behind (bucket/last_window.h)
+//   window k + 1   may exist, in part or whole, only if the intent is for k + 1; it is then redone
+//   later windows  must not exist; if one does, the bucket is ahead
+//
+// Windows are written in order, so it suffices to look for the manifest of the first unexplained window, and
+// for data objects from that window on. Maintenance may have deleted both, but it first writes a marker with
+// a window number, which is read as well. If the bucket cannot be listed, only the manifest and the marker
+// are checked.
+//
+// An intent from a backup does not prove that window k + 1 in the bucket suits this log, because a later
+// state of the log may have redone it with fewer records. So find_finished() accepts a manifest only if it
+// has the intent's bounds and this log has no record that the manifest lacks.
+//
+// A queue whose bucket is ahead or behind fails, until the operator repairs that or runs `queenctl lake
+// continue` (continuation.h).
 #pragma once
 
 #include <cstdint>
@@ -18,7 +42,8 @@ struct Restored {
   std::uint64_t intent_version = 0;     // KV version of the intent, even if it is corrupt
   // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
   std::int64_t mirrored_since = INT64_MAX;
-  // Where `latest` began, also if the setting has changed since. Log time, µs.
+  // The log time, in µs, at which QUEEN_S3_START=latest began the queue, even if the setting has changed
+  // since.
   std::optional<std::int64_t> chosen_start;
   std::optional<Baseline> baseline;
   LossCount lost;
@@ -33,9 +58,10 @@ std::string baseline_pages_prefix(const QueueContext& context);
 // The failure of a queue whose bucket holds `key`, which the data directory cannot have written.
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
 
-// The key of a data object of window `k` or later, under any alignment; empty if there is none, or if the
-// bucket cannot be listed. Such a window starts at or after `t_end`, and keys sort by day, hour and window,
-// so one request usually suffices.
+// Returns the key of a data object of window `k` or later, under any alignment, or of the marker that shows
+// that maintenance has deleted one. Returns an empty key if there is none, or if the bucket cannot be listed.
+// Such a window starts at or after `t_end`, and keys sort by day, hour and window, so one request usually
+// suffices.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end);
 

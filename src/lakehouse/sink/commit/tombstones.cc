@@ -38,6 +38,7 @@ Tombstone parse_tombstone(std::string key, std::string_view json) {
   Tombstone corrupt{key, {}, {}};
   const auto in = wire::from_json<TombstoneDocument>(json, "the tombstone");
   if (!in) return corrupt;
+
   Tombstone out{std::move(key), in->queue, {}};
   for (const DeletedPartition& row : in->partitions) {
     if (row.last_offset >= INT64_MAX || row.log_start > row.last_offset + 1) return corrupt;
@@ -59,19 +60,21 @@ Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& 
     const auto response = co_await calls.kv_one(op);
     if (!response) co_return tl::unexpected(response.error());
     if (response->rows.empty()) co_return queues;
+
     const machine::KvFound& row = response->rows.front();
     std::string queue = parse_tombstone(row.key, row.value).queue;
     const std::string prefix = machine::tombstone_prefix(sink, queue);
     op.after = row.key;
     if (queue.empty() || !row.key.starts_with(prefix)) continue;
-    op.after = std::max(row.key, prefix + "~");
+    op.after = std::max(row.key, prefix + "~");  // skips the other tombstones of this queue
     queues.push_back(std::move(queue));
   }
 }
 
 Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
                                                 std::span<RemovedRange> removed) {
-  // Only one partition of a name is older than the mirroring, but it may have several ranges.
+  // Of the partitions that have had one name, only one can be older than the mirroring. It may have several
+  // ranges, though.
   std::multimap<std::string, RemovedRange*> by_key;
   for (RemovedRange& one : removed) {
     if (one.range.ts_min >= since_us) continue;

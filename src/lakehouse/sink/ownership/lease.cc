@@ -22,6 +22,7 @@ Task<DeleteResult> try_delete_own_row(BrokerCalls& calls, const std::string& key
   if (!found->row) co_return DeleteResult::done;
   const auto row = parse_lease_row(found->row->value);
   if (!row || row->incarnation != incarnation) co_return DeleteResult::done;
+
   auto removed = co_await calls.kv_one(kv_delete(key, found->row->version));
   const bool repeat = !removed && removed.error().retriable;
   co_return repeat ? DeleteResult::repeat : DeleteResult::done;
@@ -92,7 +93,7 @@ Task<CallOutcome<LeasePollResult>> Lease::poll() {
   LeasePollResult out;
   if (!found->row) co_return out;
   const auto row = parse_lease_row(found->row->value);
-  // A row that is not a lease and never expires would block the queue for good.
+  // A row that is not a lease and never expires would block the queue for good, so it counts as free.
   if (!row && !found->row->expires_at) co_return out;
   out.holder = row ? row->instance : "unknown";
   out.row =
@@ -108,6 +109,7 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   op.kind = machine::KvKind::put_if_absent;
   auto put = co_await calls_.kv_one(std::move(op));
   if (!put) co_return tl::unexpected(put.error());
+
   const machine::KvOpOutcome& result = *put;
   if (written_version(result) != 0) {
     version_ = result.row->version;
@@ -116,12 +118,14 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   if (!result.row)
     co_return tl::unexpected(
         make_call_error(CallClass::body, 0, "the failed lease claim returned no holder"));
+
   const auto winner = parse_lease_row(result.row->value);
   if (!winner && result.row->expires_at) co_return ClaimResult{.taken = false, .holder = "unknown"};
   if (winner && winner->instance != names_.instance)
     co_return ClaimResult{.taken = false, .holder = winner->instance};
-  // An earlier incarnation of this instance holds the row, or nobody. Bumping the version fences its next
-  // write.
+
+  // The row belongs to an earlier incarnation of this instance, or is corrupt and never expires. Overwriting
+  // it changes its version, which fences the next write of that incarnation.
   co_return co_await take_over(result.row->version);
 }
 
@@ -133,6 +137,7 @@ Task<CallOutcome<ClaimResult>> Lease::take_over(std::uint64_t version) {
     version_ = put->ops[0].row->version;
     co_return ClaimResult{.taken = version_ != 0, .holder = names_.instance};
   }
+
   std::string holder = names_.instance;
   if (put->failed_row) {
     const auto row = parse_lease_row(put->failed_row->value);
@@ -152,11 +157,13 @@ Task<CallOutcome<machine::Nothing>> Lease::refresh() {
 Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::vector<machine::KvOp> ops) {
   const AsyncSemaphore::Permit permit = co_await writer_.acquire();
   if (!held()) co_return tl::unexpected(lost_error("the lease is not held"));
+
   ops.insert(ops.begin(), refresh_op());
   const std::vector<machine::KvOp> sent = ops;
   const std::int64_t sent_at_us = calls_.executor().clock().mono_us();
   auto written = co_await calls_.kv(std::move(ops));
   if (!written) co_return tl::unexpected(written.error());
+
   if (written->failed_index) {
     const std::uint32_t index = *written->failed_index;
     if (sent.size() > 1) ++batches_rolled_back_;
@@ -165,6 +172,7 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::ve
     co_return tl::unexpected(lost_error(
         fmt::format("the row {} has changed since this node last saw it ({})", key, written->failed_reason)));
   }
+
   const std::uint64_t version = written->ops.empty() ? 0 : written_version(written->ops[0]);
   if (version == 0) {
     mark_lost();

@@ -1,4 +1,25 @@
-// Queue ownership. Each queue has one KV lease row, whose version fences the writes of former owners.
+// The lease that makes one node the owner of a queue.
+//
+// The lease is a KV row with a TTL. A node claims it by creating the row, and refreshes it every third of the
+// TTL. If the node stops, the row expires and another node claims it.
+//
+// Expiry alone does not exclude two owners: a node can pause for longer than the TTL, and then go on as if it
+// still held the lease. So safety rests on versions, not on clocks. Every write of a KV row gives it a new
+// version, and a batch of KV operations is atomic. The owner sends its writes through write_fenced(), in a
+// batch that first rewrites the lease row, on the condition that the row still has the version of this
+// owner's last write. Once the row has expired or another node has claimed it, the whole batch is rolled
+// back:
+//
+//   node A   claim (version 7)   refresh (8)   pauses ...                 write, expecting 8: fails
+//   node B                                     row expires   claim (12)
+//
+// A write whose response is lost may have changed the version too. The next write then fails, and the owner
+// gives up a lease that nobody else holds. That is safe, and it can claim the row again at once, as a node
+// that has restarted does.
+//
+// The bucket cannot check the lease. For requests to it there is only overdue(), which measures the TTL from
+// the moment at which the last successful write was sent, and so errs on the early side. See
+// commit/commit_sequence.h for why a late request does no harm.
 #pragma once
 
 #include <cstdint>
@@ -80,7 +101,7 @@ class Lease {
   AsyncSemaphore writer_;
   std::int64_t since_ms_ = 0;
   std::int64_t written_at_us_ = 0;  // when the last successful write was sent, monotonic
-  std::uint64_t version_ = 0;       // last written; 0 = never held
+  std::uint64_t version_ = 0;       // of the row, as last written; 0 = never held
   bool lost_ = false;
   std::uint64_t batches_rolled_back_ = 0;
   std::function<void()> on_lost_;

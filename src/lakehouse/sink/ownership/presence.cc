@@ -41,6 +41,7 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   if (!done) co_return tl::unexpected(done.error());
   if (done->ops.size() != 2)
     co_return tl::unexpected(make_call_error(CallClass::body, 0, "the heartbeat returned no scan result"));
+
   machine::KvOpOutcome page = std::move(done->ops[1]);
   std::size_t others = 0;
   for (std::string after;;) {
@@ -65,6 +66,7 @@ Task<void> Presence::run(Interrupt& interrupt, std::size_t& nodes) {
       co_await interrupt.pause(cadence);
       continue;
     }
+
     auto counted = co_await heartbeat();
     if (counted) {
       nodes = *counted;
@@ -72,6 +74,7 @@ Task<void> Presence::run(Interrupt& interrupt, std::size_t& nodes) {
       co_await interrupt.pause(cadence);
       continue;
     }
+
     const std::int64_t now = calls_.executor().clock().mono_us();
     if (const auto suppressed = limit_.allow("presence", now, kPresenceWarnEveryUs))
       log_.warn("presence_write_failed",

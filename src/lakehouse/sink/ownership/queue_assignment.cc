@@ -22,6 +22,7 @@ std::int64_t claim_at_us(const ClaimTiming& timing) {
   const std::int64_t load = static_cast<std::int64_t>(std::min<std::size_t>(timing.node_load, 1'000'000));
   const std::int64_t at =
       timing.found_free_us + timing.jitter_us + std::min(load * 1'000'000, timing.lease_ttl_us / 2);
+
   const std::int64_t cooldown_end = timing.handed_off_at_us.value_or(0) + 2 * timing.lease_ttl_us;
   if (timing.handed_off_at_us && cooldown_end > timing.found_free_us) return std::max(at, cooldown_end);
   return timing.sink_load >= timing.share ? at + timing.lease_ttl_us : at;
@@ -40,12 +41,14 @@ std::optional<std::string> Rebalancer::evaluate(std::int64_t now_us, std::size_t
     released_at_us_.reset();
   }
   INVARIANT(!released_at_us_, "a release at {} without a hand-off", *released_at_us_);
+
   if (held.size() <= share) {
     above_since_us_.reset();
     return std::nullopt;
   }
   if (!above_since_us_) above_since_us_ = now_us;
   if (now_us - *above_since_us_ < ttl_us_) return std::nullopt;
+
   const auto least = std::min_element(held.begin(), held.end(), [](const HeldQueue& a, const HeldQueue& b) {
     return a.buffered != b.buffered ? a.buffered < b.buffered : a.name < b.name;
   });

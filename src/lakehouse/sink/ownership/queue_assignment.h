@@ -51,7 +51,8 @@ class ClaimOrder {
 // ceil(queues / max(nodes, 1)).
 std::size_t fair_share(std::size_t queues, std::size_t nodes);
 
-// Inputs of claim_at_us(), which returns when a task may claim a free lease.
+// Inputs of claim_at_us(), which returns when a task may claim a free lease. A node waits longer the more
+// queues it has, and a whole TTL more if it has its share, so that the least loaded node claims first.
 struct ClaimTiming {
   std::int64_t found_free_us = 0;
   std::int64_t jitter_us = 0;

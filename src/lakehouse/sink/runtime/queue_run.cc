@@ -39,6 +39,7 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.guard_us = sink.node.safe_guard_us;
   out.align = sink.unit.align;
   out.start = start;
+
   // In-flight fetches are not charged to the budget, so limit their total size to a sixteenth of it.
   constexpr std::uint64_t kPartsOfBudget = 16;
   out.fetch_calls_max = static_cast<std::size_t>(sink.node.fetch_concurrency);
@@ -50,7 +51,9 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.fetch_entries_max = std::min(entries_that_fit, sink.node.bounds.fetch_entries.get());
   out.fetch_bytes_max = sink.node.bounds.fetch_entry_bytes;
   out.discovery_page = sink.node.bounds.discovery_page;
-  // Seek probes share the read semaphore. Use large batches, because each step scans all waiting partitions.
+
+  // The read semaphore already limits the probes in flight. So seeks are issued in large batches, because
+  // each step of the engine scans all partitions that wait for one.
   out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = sink.node.checkpoint_every;
   return out;
@@ -89,14 +92,17 @@ Task<RunStop> QueueRun::run() {
       co_await finish_drain();
       co_return RunStop{QueueState::drained, ""};
     }
+
     stop = co_await step();
     if (stop && stop->awaited_schemas) {
       co_await free_records();
       co_return co_await await_schemas(context_, lease_, *stop);
     }
+
     if (!stop) stop = cannot_read_;
     if (!stop) {
-      // Before publish(): the status must not show a starting point that is not stored.
+      // If the starting point cannot be stored, the run ends without publish(), because the status must not
+      // show a starting point that is not stored.
       stop = co_await record_start();
       if (stop) break;
       stop = co_await account_for_removed_records();
@@ -146,7 +152,8 @@ Task<std::optional<RunStop>> QueueRun::update_table() {
   co_return std::nullopt;
 }
 
-// The window has no intent, so the next run reads its records again.
+// Frees the buffered records while the queue waits for schemas. Their window has no intent yet, so the next
+// run can read them again.
 Task<void> QueueRun::free_records() {
   std::unique_ptr<WindowEngine> engine = std::move(engine_);  // watch() reads engine_ meanwhile
   co_await run_long([&] { engine.reset(); });
@@ -161,11 +168,15 @@ Task<void> QueueRun::watch(Signal& end) {
   while (true) {
     const bool over = co_await end.wait_for(kWatchIntervalUs);
     if (over) co_return;
+
     const std::int64_t now = context_.now_us();
     if (interrupted(context_, lease_)) maintainer_.interrupt();
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
-    // The intent remains for the next run, which may have corrected tenant settings.
+    // After the grace period, the run is aborted as if it had lost the lease. An unfinished window keeps its
+    // intent, and the next run, which may have corrected settings, redoes it.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
+
+    // During a long step no discovery reports the safe time, so it is read here to keep the lag current.
     if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchIntervalUs) continue;
     ChangedRequest one_row;
     one_row.limit = 1;
@@ -265,17 +276,21 @@ Task<std::optional<RunStop>> QueueRun::restore_skipped(const Restored& restored)
   recounts_skipped_ = restored.point.start || from_earliest;
   if (restored.point.committed) co_return std::nullopt;
 
-  // The log cleaner waits for a sink's first window, so until then the bases have only what it never reads.
+  // The log cleaner waits for a sink's first window. So until that is committed, the bases of a compacted
+  // topic hold only records that the sink has never read, which count as skipped.
   compacted_ = context_.sink.calls.compacted_records(context_.queue);
 
-  // A change to `earliest` before the first window mirrors the other skipped records after all.
+  // If the setting has changed from `latest` to `earliest` before the first window, the records that `latest`
+  // skipped are mirrored after all. The stored count then drops to those in the bases.
   const bool changed = from_earliest && restored.chosen_start && !restored.point.intent;
   if (!changed || skipped_stored_ <= compacted_) co_return std::nullopt;
   skipped_stored_ = compacted_;
   co_return co_await sequence_.write_skipped(compacted_);
 }
 
-// The engine does not read the times that a continuation took over. It finds only what has left the log.
+// Reports the records that the log has and the windows of a continuation lack as lost. The engine cannot find
+// them, because it reads no record that is older than the pointer, and notices only offsets that have left
+// the log.
 Task<std::optional<RunStop>> QueueRun::find_given_up() {
   const Committed& pointer = sequence_.pointer();
   if (!pointer.unreported_from) co_return std::nullopt;
@@ -288,7 +303,8 @@ Task<std::optional<RunStop>> QueueRun::find_given_up() {
   co_return std::nullopt;
 }
 
-// Once a manifest has named all that the windows of a continuation lack, no later run has to look again.
+// Clears Committed::unreported_from once manifests have named every record that the windows of a continuation
+// lack, so that no later run compares them with the log again.
 Task<std::optional<RunStop>> QueueRun::end_continuation() {
   const bool examined = engine_->missing() || engine_->positions_known();
   if (!sequence_.pointer().unreported_from || !examined || !engine_->between_windows() ||
@@ -364,6 +380,7 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
       co_await check_before_commit(context_, lease_, pointer, std::span(&maintainer_.first_upload(), 1));
   if (!stop) stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
   if (stop) co_return stop;
+
   co_await run_long([this] { engine_->on_maintenance_committed(); });
   maintainer_.committed(intent);
   co_return co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
@@ -377,12 +394,14 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
     if (stop) co_return stop;
     loss_check_.set_mirrored_since(*chosen);
   }
+
   const std::uint64_t skipped = context_.skipped_before + compacted_ + engine_->records_skipped();
   if (skipped <= context_.row.records_skipped) co_return std::nullopt;
   const std::uint64_t total = recounts_skipped_ ? std::max(skipped_stored_, skipped)
                                                 : skipped_stored_ + skipped - context_.row.records_skipped;
   auto unwritten = co_await sequence_.write_skipped(total);
   if (unwritten) co_return unwritten;
+
   skipped_stored_ = total;
   context_.row.records_skipped = skipped;
   context_.log.warn(
@@ -395,6 +414,7 @@ Task<std::optional<RunStop>> QueueRun::record_start() {
 Task<std::optional<RunStop>> QueueRun::record_baseline() {
   if (!baseline_due_ || !engine_->positions_known()) co_return std::nullopt;
   baseline_due_ = false;
+
   Baseline baseline;
   std::optional<Checkpoint> rest;
   co_await run_long([&] {
@@ -402,6 +422,7 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
     rest = engine_->rest_of_baseline(loss_check_.mirrored_since());
   });
   if (baseline.empty() && !rest) co_return std::nullopt;
+
   if (rest) {
     auto stop = co_await write_checkpoint(*std::move(rest));
     if (stop) co_return stop;
@@ -409,6 +430,7 @@ Task<std::optional<RunStop>> QueueRun::record_baseline() {
       co_return RunStop{QueueState::failed,
                         "cannot write the first checkpoint; see checkpoint_write_failed in the log"};
   }
+
   early_removals_left_ = true;
   co_return co_await sequence_.write_baseline(std::move(baseline));
 }
@@ -425,7 +447,8 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
   if (!recovery_) permit = co_await context_.sink.acquire_recovery_permit();
   auto losses = co_await loss_check_.find_lost(std::move(removed), sequence_.pointer().inventory);
   if (!losses) co_return std::move(losses.error());
-  // Stored before any later checkpoint, after which no run would find these ranges again.
+
+  // An unknown loss is stored at once, because after the next checkpoint no run would find its ranges again.
   if (!losses->unknown.empty()) {
     auto stop = co_await sequence_.write_unknown_loss(std::move(losses->unknown));
     if (stop) co_return stop;
@@ -444,13 +467,15 @@ Task<void> QueueRun::delete_tombstones() {
     auto at = keys.begin();
     for (; at != keys.end() && engine_->accounted_for(at->first) && ops.size() < per_call; ++at)
       ops.push_back(kv_delete(at->second, std::nullopt));
+
     const auto deleted = co_await lease_.write_fenced(std::move(ops));
     if (!deleted) co_return;
     keys.erase(keys.begin(), at);
   }
 }
 
-// The baseline has replaced them. Deletes one page in each step, and a later step retries failures.
+// Deletes the KV rows of early removals, which the stored baseline has made unnecessary. Each step deletes
+// one page, and a later step retries failures.
 Task<void> QueueRun::delete_early_removals() {
   if (!early_removals_left_ || context_.interrupt.any()) co_return;
   machine::KvOp list = kv_list(machine::early_removal_prefix(context_.sink.unit.sink, context_.queue));
@@ -496,6 +521,7 @@ Task<std::optional<RunStop>> QueueRun::step() {
   }
   acted_ = !actions.empty();
   fetch_wait_us_.reset();
+
   TaskGroup seeks(context_.sink.executor), fetches(context_.sink.executor);
   std::vector<SeekAction> to_seek;
   std::vector<FetchAction> to_fetch;
@@ -509,10 +535,12 @@ Task<std::optional<RunStop>> QueueRun::step() {
       if (stop) co_return stop;
     }
   }
+
   for (SeekAction& action : to_seek) seeks.start(seek(std::move(action)));
   co_await seeks.join();
   for (FetchAction& action : to_fetch) fetches.start(fetch(std::move(action)));
   co_await fetches.join();
+
   if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
   // No action is outstanding, so the engine should have issued one. Sleep rather than spin if it did not.
   if (!acted_ && !engine_->draining() && !engine_->missing())
@@ -530,6 +558,8 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<CommitAction>(&action)) co_return co_await perform_commit(*due);
   if (auto* due = std::get_if<CheckpointAction>(&action))
     co_return co_await perform_checkpoint(std::move(due->checkpoint));
+
+  // What remains is an IdleAction, because step() performs seeks and fetches itself.
   co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   engine_->on_idle_done();
   co_return std::nullopt;
@@ -560,6 +590,7 @@ Task<std::optional<RunStop>> QueueRun::perform_commit(CommitAction action) {
   if (!redone) sequence_.limit_uncommitted_lost(engine_->uncommitted_lost());
   auto stop = co_await sequence_.commit(action);
   if (stop) co_return stop;
+
   co_await run_long([this] { engine_->on_committed(); });
   sequence_.committed(engine_->status());
   recovery_.reset();
@@ -594,6 +625,7 @@ Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
     std::ranges::move(page->tombstones, std::back_inserter(read));
     if (!read.empty()) request.tombstones_after = read.back().key;
   } while (page->more_tombstones);
+
   for (const Tombstone& tombstone : read) {
     if (tombstone.partitions.empty()) context_.log.warn("tombstone_unreadable", {{"key", tombstone.key}});
     std::int64_t newest = 0;
@@ -608,6 +640,7 @@ Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
 Task<void> QueueRun::discover(ChangedRequest request) {
   if (context_.interrupt.any() && !engine_->deleted()) co_return;
   auto page = co_await read_page(std::move(request));
+
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     if (context_.sink.calls.reads_checkpoint_parts())
@@ -625,6 +658,7 @@ Task<void> QueueRun::discover(ChangedRequest request) {
     retry_after_us = page.error().retry_after_us;
     context_.record_error("discovery_failed", format_error("discovery", page.error()));
   }
+
   Backoff backoff;
   co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, retry_after_us));
 }
@@ -664,7 +698,9 @@ Task<void> QueueRun::seek(SeekAction action) {
       search.on_response(*entry);
     }
   }
-  // If retention has reached the result meanwhile, it may have removed the record that was sought.
+
+  // If retention has moved the partition's start up to the result during the search, it may have removed the
+  // record that was sought. The seek then counts as failed.
   const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
   engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
@@ -687,9 +723,11 @@ Task<void> QueueRun::fetch(FetchAction action) {
     engine_->on_fetch_failed(action.call);
     co_return;
   }
+
   auto response = co_await call_fetch(std::move(action.requests));
   const SinkContext& sink = context_.sink;
   sink.shared.metrics.count_fetch(sink.tenant, context_.queue, response.has_value());
+
   Backoff backoff;
   if (response) {
     const std::string wait = retriable_entry_error(*response);
@@ -700,6 +738,7 @@ Task<void> QueueRun::fetch(FetchAction action) {
     context_.record_error("fetch_failed", "fetch: " + wait);
     co_return;
   }
+
   engine_->on_fetch_failed(action.call);
   fetch_wait_us_ = backoff.next_us(context_.sink.random, response.error().retry_after_us);
   context_.record_error("fetch_failed", format_error("fetch", response.error()));
@@ -710,7 +749,8 @@ void QueueRun::update_safe_time(std::int64_t safe_time) {
   safe_time_seen_us_ = context_.now_us();
 }
 
-// Dates the health report by when the safe time was observed, so that repeating it does not make it fresh.
+// The health report carries the time at which the safe time was observed, so that reporting an old safe time
+// again does not make the queue seem up to date.
 void QueueRun::report_lag() {
   QueueRow& row = context_.row;
   row.safe_time = safe_time_;
@@ -733,9 +773,11 @@ void QueueRun::publish() {
   row.partitions = status.partitions;
   row.swept_partitions = status.swept_partitions;
   report_lag();
+
   context_.report_memory(status.buffered_weight + status.closed_weight);
   context_.set_checkpoint_bytes(status.checkpoint_bytes);
   context_.publish();
+
   const MemoryBudget& memory = context_.sink.shared.memory;
   // When over budget, read only what is needed to close the window.
   engine_->set_read_pace(memory.exceeded(context_.memory_key) ? WindowEngine::ReadPace::narrow

@@ -90,7 +90,8 @@ class QueueRun {
   QueueContext& context_;
   Lease& lease_;
   GluePublisher& glue_;
-  RecoveryPermit recovery_;  // from reading a window back from the bucket until its commit
+  // Held during a redo, from reading the window back from the bucket until its commit.
+  RecoveryPermit recovery_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
   std::optional<std::int64_t> safe_time_;  // the highest reported by the broker
@@ -103,11 +104,16 @@ class QueueRun {
     std::multimap<std::int64_t, std::string> keys;  // not yet deleted, by newest timestamp
   } tombstones_;
   std::uint64_t skipped_stored_ = 0;
-  bool recounts_skipped_ = false;  // an earlier run had the same starting point, and may have counted them
-  std::uint64_t compacted_ = 0;    // skipped records that were in a base when the sink began the queue
-  OffsetRanges given_up_;  // lost, but still in the log when this run began; see Committed::unreported_from
+  // Set if an earlier run had the same starting point, and so may have counted the same skipped records.
+  bool recounts_skipped_ = false;
+  // The records that were in the bases of a compacted topic when the sink began the queue. They count as
+  // skipped.
+  std::uint64_t compacted_ = 0;
+  // Records that a continuation gave up, although the log still had them when this run began. See
+  // Committed::unreported_from.
+  OffsetRanges given_up_;
   bool baseline_due_ = false;
-  bool early_removals_left_ = false;           // the baseline is stored, and rows from before it may remain
+  bool early_removals_left_ = false;           // the baseline is stored, and early removals may remain
   bool acted_ = false;                         // the last step had something to do
   std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step
   std::optional<RunStop> cannot_read_;         // set if this node's settings keep it from reading the queue
