@@ -23,8 +23,11 @@ std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& int
   std::uint64_t unlisted = intent.details.records, erased = 0;
   for (const OffsetRange& range : listed) unlisted -= std::min(unlisted, range.count());
   if (unlisted == 0 || context.sink.calls.erasures() == nullptr) return 0;
+
   const auto add = [&](const store::ErasureKey&, const store::ErasureRow& row) {
-    // The list is sorted by partition. The row does not have the size of a partition that was deleted first.
+    // The intent lists offsets in the order of their partitions, so only a partition from the last listed one
+    // on can have unlisted records. If the row is of a partition that was created after the window, the size
+    // of the deleted one is unknown, and it may have had all of them.
     if (row.before > intent.bounds.t_start && (listed.empty() || row.partition >= listed.back().partition))
       erased += row.partition_created_at < intent.bounds.t_end ? row.end_offset : unlisted;
     return erased < unlisted;

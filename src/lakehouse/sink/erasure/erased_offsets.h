@@ -12,8 +12,8 @@ namespace queen::sink {
 // none are left.
 bool trim_erased(const QueueContext& context, OffsetRange& range);
 
-// An intent with many partitions counts records whose offsets it does not list. Returns an upper bound of
-// those that have been erased.
+// An intent with many partitions counts more records than it lists offsets for. Returns an upper bound on how
+// many of the unlisted records have been erased.
 std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent);
 
 }  // namespace queen::sink

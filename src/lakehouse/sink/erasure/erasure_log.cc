@@ -38,6 +38,7 @@ class ErasureSync {
  private:
   using State = store::LakeErasureState;
 
+  // Logs a failure. Returns false, so that a step can return the result as its own.
   bool failed(const std::string& message) {
     if (interrupt_.stopping()) return false;
     if (const auto suppressed =
@@ -46,16 +47,20 @@ class ErasureSync {
     return false;
   }
 
+  // Reads the KV row with the secret that signs the records, and creates it if there is none.
   Task<bool> load() {
-    // The seed must be secret itself, because a directory or a role has no secret key.
+    // The secret is derived from the bucket's secret key and a random seed. The seed must be unpredictable by
+    // itself, because a sink in a directory or with a role has no secret key.
     const std::uint64_t first = sink_.random.secret();
     const std::string seed = fmt::format("{} {}", first, sink_.random.secret());
     const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
                                     folder_};
+
     machine::KvOp put = kv_put(key_, wire::to_json(fresh), std::nullopt);
     put.kind = machine::KvKind::put_if_absent;
     const auto response = co_await sink_.calls.kv_one(std::move(put));
     if (!response) co_return failed(format_error("kv erasures", response.error()));
+
     const machine::KvFound row = response->row.value_or(machine::KvFound());
     auto stored = response->applied ? Result<ErasureSyncDocument>(fresh)
                                     : wire::from_json<ErasureSyncDocument>(row.value, key_);
@@ -75,7 +80,8 @@ class ErasureSync {
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, const store::ErasureRow& row) {
-          // The table is scanned once, so a repetition waits for the later ones that may replace it.
+          // An erasure that is being repeated after a restore waits until all the bucket's records have been
+          // repeated. A later one of the same partition may replace it, and the table is then scanned once.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
@@ -97,13 +103,15 @@ class ErasureSync {
     co_return true;
   }
 
-  // An erasure that was repeated from the bucket has its record, perhaps with another signature.
+  // Writes the record unless it exists. An erasure that was repeated from the bucket already has one, perhaps
+  // with another signature.
   Task<bool> store_record(ErasureRecord& record) {
     if (interrupt_.stopping()) co_return false;
     const std::string key = folder_ + erasure_name(record);
     const auto found = co_await sink_.store.head(key);
     if (!found.ok()) co_return failed(format_error("head " + key, *found.error));
     if (*found.value || interrupt_.stopping()) co_return found.value->has_value();
+
     record.signature = erasure_signature(record, document_.secret);
     s3::PutOptions options;
     options.content_type = "application/json";
@@ -120,7 +128,8 @@ class ErasureSync {
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 
-  // A broker that is restored with a new prefix finds the erasures since its backup under the old one.
+  // Repeats the erasures in the bucket that the broker may lack. The previous folder is read too, because a
+  // broker that is restored with a new prefix finds the erasures since its backup under the old prefix.
   Task<bool> replay() {
     if (document_.folder != folder_) {
       const bool read = co_await replay_folder(document_.folder);
@@ -128,6 +137,7 @@ class ErasureSync {
     }
     const bool read = co_await replay_folder(folder_);
     if (!read) co_return false;
+
     after_.clear();
     if (!std::exchange(replayed_, true)) sink_.log.info("erasures_repeated", {{"prefix", folder_}});
     document_.bucket = sink_.unit.bucket;
@@ -152,6 +162,7 @@ class ErasureSync {
         ok = failed(format_error("list " + folder, *page.error));
       co_return ListedPage();
     };
+
     const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
       for (const std::string& key : keys) {
         ok = co_await replay_one(key);
@@ -164,7 +175,8 @@ class ErasureSync {
     co_return listed == Listed::stuck ? failed("the listing of " + folder + " does not advance") : ok;
   }
 
-  // Whoever can write to the bucket must not be able to erase the broker's messages.
+  // Repeats the erasure that is recorded at `key`. The record needs this sink's signature, because whoever
+  // can write to the bucket must not be able to erase the broker's messages.
   Task<bool> replay_one(const std::string& key) {
     if (interrupt_.stopping()) co_return false;
     const auto bytes = co_await sink_.store.head(key);
@@ -173,15 +185,17 @@ class ErasureSync {
     if (interrupt_.stopping()) co_return false;
     const auto object = co_await sink_.store.get(key, kErasureRecordBytesMax);
     if (!object.ok()) co_return failed(format_error("get " + key, *object.error));
+
     const auto record = parse_erasure_record(key, object.value->value_or(""));
     if (!record) co_return ignored(key, record.error().what);
     if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
-    // No sink has an empty name, so this asks for the lake of any.
+    // No sink has an empty name, so has_other_lake() here asks whether any sink has a lake of the queue.
     if (!sink_.unit.mirrors(record->queue) &&
         !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
       co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");
+
     machine::EraseCommand command{record->queue, record->partition, record->before};
     const auto erased = co_await sink_.calls.erase(std::move(command));
     if (!erased && erased.error().retriable) co_return failed(format_error(key, erased.error()));
@@ -202,7 +216,7 @@ class ErasureSync {
   ErasureSyncDocument document_;
   bool replay_due_ = true, replayed_ = false;
   std::map<std::string, std::string> after_;  // by folder: where a replay that failed continues
-  std::int64_t newest_ = 0;                   // of the records that it has repeated
+  std::int64_t newest_ = 0;                   // the highest `before` of the records that were repeated
 };
 
 }  // namespace

@@ -1,6 +1,6 @@
-// Keeps the erasures of a tenant and their records in the bucket equal: it writes a record for each new
-// erasure, and repeats in the broker those that it lacks because it was restored. Every node runs it without
-// a lease, because all write the same bytes. See docs/internals/erasure.md.
+// Keeps the erasures of a tenant and their records in the bucket equal. It writes a record for each new
+// erasure, and repeats the recorded erasures that a broker lacks because it was restored from a backup. Every
+// node runs it without a lease, because all write the same bytes. See docs/internals/erasure.md.
 #pragma once
 
 #include "sink/context/sink_context.h"

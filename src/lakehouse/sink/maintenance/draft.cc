@@ -20,9 +20,11 @@ void append_page(FilePage& page, FilePage more) {
   std::ranges::move(more.lost, std::back_inserter(page.lost));
 }
 
-// Lost ranges have no time of their own, and count as of `lost_ts`.
+// Returns the inventory's entry for `page`, without a key. Lost ranges have no times, so they count as if
+// they were at `lost_ts`.
 PageEntry describe_page(const FilePage& page, std::int64_t lost_ts) {
-  PageEntry out{"", lost_ts, page.lost.empty() ? 0 : lost_ts, page.size()};
+  PageEntry out{
+      .key = "", .min_ts = lost_ts, .max_ts = page.lost.empty() ? 0 : lost_ts, .entries = page.size()};
   for (const LiveFile& file : page.files) {
     out.min_ts = std::min(out.min_ts, file.min_ts);
     out.max_ts = std::max(out.max_ts, file.max_ts);
@@ -70,6 +72,7 @@ Task<JobResult<void>> Draft::open() {
   if (pointer.inventory.empty()) co_return co_await add_windows();
   auto root = co_await read_inventory(context, lease, pointer.inventory);
   if (!root) co_return needs_repair(std::move(root.error()));
+
   inventory = std::move(*root);
   inventory.removed.clear();
   inventory.added.clear();
@@ -77,7 +80,8 @@ Task<JobResult<void>> Draft::open() {
   co_return co_await add_windows();
 }
 
-// Reads newest first, and uploads each page that fills, so a backlog of any length takes one page of memory.
+// Adds the files of the windows that the inventory does not have yet. It reads their manifests newest first
+// and uploads each page that fills, so a backlog of any length takes one page of memory.
 Task<JobResult<void>> Draft::add_windows() {
   const bool first = pointer.inventory.empty();
   const std::size_t at = inventory.pages.size();
@@ -89,6 +93,7 @@ Task<JobResult<void>> Draft::add_windows() {
     if (files.next_key() != manifest_key(context.path, files.next_window())) inventory.other_prefix = true;
     const auto text = co_await get_manifest_text(context, lease, files.next_key());
     if (!text) co_return tl::unexpected(text.error());
+
     auto older = files.read(*text);
     if (!older && !first) co_return needs_repair(RunStop{QueueState::failed, older.error().what});
     if (!older) {
@@ -96,6 +101,7 @@ Task<JobResult<void>> Draft::add_windows() {
       inventory.first_k = files.next_window() + 1;
       break;
     }
+
     t_start = files.window()->bounds.t_start;
     if (unwritten.size() == 0) lost_ts = files.window()->bounds.t_end - 1;
     for (const LiveFile& file : older->files)
@@ -104,15 +110,18 @@ Task<JobResult<void>> Draft::add_windows() {
     new_entries += std::max<std::size_t>(older->size(), 1);
     append_page(*older, std::move(unwritten));
     unwritten = std::move(*older);
+
     if (unwritten.size() < bounds().page_entries) continue;
     const auto pages = co_await upload_pages(std::exchange(unwritten, FilePage()), lost_ts);
     if (!pages) co_return tl::unexpected(pages.error());
     inventory.pages.insert(inventory.pages.begin() + std::ptrdiff_t(at), pages->begin(), pages->end());
   }
+
   if (unwritten.size() > 0) {
     inventory.pages.insert(inventory.pages.begin() + std::ptrdiff_t(at), describe_page(unwritten, lost_ts));
     changed_[at] = std::move(unwritten);
   }
+
   if (first && inventory.first_k > 1) inventory.omitted_before = t_start;
   first_new_k = std::max(inventory.first_k, inventory.through_k + 1);
   inventory.through_k = pointer.k;
@@ -154,6 +163,7 @@ Task<JobResult<void>> Draft::replace(std::vector<LiveFile> inputs, std::vector<L
     if (entry.min_ts > input->min_ts || entry.max_ts < input->max_ts) continue;
     auto content = co_await page(index);
     if (!content) co_return tl::unexpected(std::move(content.error()));
+
     const auto before = input;
     for (LiveFile& file : std::exchange(content->files, {})) {
       if (input == inputs.end() || file.object.key != input->object.key)
@@ -163,6 +173,7 @@ Task<JobResult<void>> Draft::replace(std::vector<LiveFile> inputs, std::vector<L
     }
     if (input != before) edited[index] = std::move(*content);
   }
+
   if (input != inputs.end())
     co_return tl::unexpected(RunStop{QueueState::failed, input->object.key + " is not in the inventory"});
   for (auto& [index, content] : edited) set_page(index, std::move(content));
@@ -172,7 +183,8 @@ Task<JobResult<void>> Draft::replace(std::vector<LiveFile> inputs, std::vector<L
   co_return JobResult<void>();
 }
 
-// Lost ranges go first, so that a reader in lake order knows them before it meets their gaps.
+// Splits `content` into pages and uploads them. Lost ranges go first, so that a reader in lake order knows
+// them before it meets their gaps.
 Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, std::int64_t max_ts) {
   std::vector<PageEntry> out;
   for (std::size_t next = 0; next < content.size();) {
@@ -183,12 +195,15 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
       else
         part.files.push_back(std::move(content.files[next - content.lost.size()]));
     }
+
     auto key = co_await upload_json(*this, encode(part));
     if (!key) co_return tl::unexpected(std::move(key.error()));
     out.emplace_back(describe_page(part, max_ts)).key = std::move(*key);
+
     if (part.lost.empty()) continue;
     part.files.clear();
-    // The line break gives the copy a key of its own even if the page has no files.
+    // Lost ranges get a second copy, because a repair cannot recover them from the table. The line break
+    // gives the copy a key of its own even if the page has no files.
     key = co_await upload_json(*this, encode(part) + "\n");
     if (!key) co_return tl::unexpected(std::move(key.error()));
     out.back().lost_copy.emplace(std::move(*key));
@@ -196,7 +211,7 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
   co_return out;
 }
 
-// Neighbours that fit in one page are joined, so pages stay half full on average.
+// Uploads the changed pages. Neighbours that fit in one page are joined, so pages stay half full on average.
 Task<JobResult<void>> Draft::store_pages() {
   const std::vector<PageEntry>& pages = inventory.pages;
   std::vector<PageEntry> stored;
@@ -210,6 +225,7 @@ Task<JobResult<void>> Draft::store_pages() {
       stored.push_back(pages[index++]);
       continue;
     }
+
     FilePage joined;
     std::int64_t max_ts = 0;
     for (; index < end; ++index) {
@@ -222,6 +238,7 @@ Task<JobResult<void>> Draft::store_pages() {
     if (!uploaded) co_return tl::unexpected(uploaded.error());
     stored.insert(stored.end(), uploaded->begin(), uploaded->end());
   }
+
   inventory.pages = std::move(stored);
   changed_.clear();
   co_return JobResult<void>();
@@ -230,7 +247,9 @@ Task<JobResult<void>> Draft::store_pages() {
 Task<JobResult<std::string>> Draft::store() {
   const auto stored = co_await store_pages();
   if (!stored) co_return tl::unexpected(stored.error());
-  // Column bounds are values of the records, which an erasure must not leave behind.
+
+  // The list of removed files is stored without their column bounds. Those are values from the records, which
+  // an erasure must not leave behind.
   for (LiveFile& file : removed) file.object.statistics.clear();
   const std::array lists{std::pair(&removed, &inventory.removed), std::pair(&added, &inventory.added)};
   for (const auto& list : lists) {

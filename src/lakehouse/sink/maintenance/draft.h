@@ -14,14 +14,16 @@
 
 namespace queen::sink {
 
-// The state `failed` ends only the job: the queue's status shows the reason, and a later pass tries again.
+// A RunStop with the state `failed` ends only the job, not the run: the queue's status shows the reason, and
+// a later pass tries again.
 template <class T>
 using JobResult = tl::expected<T, RunStop>;
 
-// A hash of what maintenance relies on and the table also has: key, sizes, and the bounds of the fixed
-// columns.
+// A hash of the facts about a file that both a window's manifest and the Iceberg table record: its key, its
+// sizes, and the bounds of the fixed columns. See check_new_windows().
 std::uint64_t fingerprint_of(const ManifestObject& object);
-// Differs from the object's if the file's times or its partition contradict those bounds.
+// Equals the fingerprint of `file.object`, unless the file's times or partition contradict the object's
+// bounds.
 std::uint64_t fingerprint_of(const LiveFile& file);
 
 // Used on the sink's executor, one call at a time. Transient errors are retried. After an error of open()
@@ -47,7 +49,8 @@ class Draft {
   void set_page(std::size_t index, FilePage content);
   const Bounds& bounds() const { return context.sink.node.bounds; }
   bool full() const { return removed.size() >= bounds().removed_files; }
-  // Set once the job must end, because the run does. Check it between steps that take long.
+  // Returns a stop once the job must end, because the lease is lost or the run is ending. Check it between
+  // steps that take long.
   std::optional<RunStop> stopped() const;
   // Uploads the changed pages and the root, and returns the root's key.
   Task<JobResult<std::string>> store();
@@ -61,7 +64,7 @@ class Draft {
   Operation operation = Operation::append;
   std::vector<LiveFile> removed, added;  // by replace()
   ManifestObject first_upload;           // its key and size; see check_before_commit()
-  std::size_t new_entries = 0;           // that open() added, counting at least one for each window
+  std::size_t new_entries = 0;           // added by open(); each window counts at least once
   bool new_losses = false;               // open() added lost ranges, which have no second copy yet
   // Whether a merge decodes values. A failure of the registry ends that for this draft.
   bool decodes = context.sink.unit.decodes(context.queue) && !context.sink.calls.why_no_decoding();

@@ -33,15 +33,17 @@ std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t
   return due;
 }
 
-// A later pass repeats a report that fails.
+// Tells the broker that an erasure has reached `state`. Returns false if that failed or the task is
+// interrupted; a later pass then repeats the report.
 Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, LakeErasureState state) {
   const SinkContext& sink = context.sink;
   if (state == LakeErasureState::erased &&
       sink.calls.erasures()->has_other_lake(sink.tenant, context.queue, sink.unit.sink))
     state = LakeErasureState::incomplete;
 
-  // Another data directory may have repeated the erasure before this one, and mirrored what it could not
-  // remove.
+  // This erasure may be the repetition of one from the bucket, after a restore. A broker that was restored
+  // earlier may have repeated it too, and have mirrored messages made from erased data that it could not
+  // remove. It then left a marker in the bucket, and the erasure cannot be complete.
   const auto row = sink.calls.erasures()->find(sink.tenant, context.queue, erasure.partition);
   if (state == LakeErasureState::erased && row && row->repeats != 0 && !row->derived_kept) {
     const ErasureRecord record{context.queue, erasure.partition, row->repeats};
@@ -74,12 +76,12 @@ bool may_have_keys(const ManifestObject& object, const Committed& pointer) {
 // A keyed topic names a partition in one of these ways if its key is not a valid name (docs/guides/kafka.md).
 constexpr std::string_view kHexKeyPrefix = "hex:", kHashedKeyPrefix = "xxh3:";
 
-// The scan removes the rows of a partition. The lake belongs to the queue's name, though, and an earlier
+// The scan removes rows by their partition. The lake belongs to the queue's name, though, and an earlier
 // queue of that name may have kept the entity's records elsewhere, as a numbered topic does. Removing those
 // by their key would leave holes that no reader of the lake could tell from a loss. So the scan only looks
 // for them, and the erasure ends as `incomplete` if there are any.
 //
-// Progress is a time, not a file, so that it stays true when a merge replaces files.
+// The scan's progress is a time, not a file, so that it stays true when a merge replaces files.
 class ErasureScan {
  public:
   explicit ErasureScan(Draft& draft) : draft_(draft), erasures_(draft.inventory.erasures) {}
@@ -94,6 +96,7 @@ class ErasureScan {
       const auto row =
           context.sink.calls.erasures()->find(context.sink.tenant, context.queue, erasure.partition);
       if (!row || row->before != erasure.before || row->lake.state >= LakeErasureState::erased) continue;
+
       if (erasure.rewritten() && erasure.k == 0) erasure.k = draft_.pointer.maintained_k;
       const auto last = has_unmanaged_files || erasure.key_remains ? LakeErasureState::incomplete
                                                                    : LakeErasureState::erased;
@@ -104,7 +107,8 @@ class ErasureScan {
     }
   }
 
-  // New erasures wait for the next scan. Otherwise a steady stream of them would keep it at the first file.
+  // Chooses the erasures that this scan serves. If an earlier scan is being resumed, new erasures wait for
+  // the next one; a steady stream of them would otherwise keep sending the scan back to the first file.
   void select() {
     const bool resumes = std::ranges::any_of(erasures_, &TableErasure::scanning);
     if (!resumes)
@@ -112,6 +116,7 @@ class ErasureScan {
         if (erasures_.size() < draft_.bounds().table_erasures &&
             std::ranges::count(erasures_, due.partition, &TableErasure::partition) == 0)
           erasures_.push_back(std::move(due));
+
     const SinkContext& sink = draft_.context.sink;
     for (TableErasure& erasure : erasures_) {
       if (resumes ? !erasure.scanning : erasure.rewritten()) continue;
@@ -129,6 +134,7 @@ class ErasureScan {
   Task<JobResult<void>> run() {
     if (targets_.empty()) co_return result_;
     const std::int64_t reached = co_await scan();
+
     bool changed = !draft_.removed.empty();
     for (auto& [name, target] : targets_) {
       TableErasure& erasure = *target.erasure;
@@ -139,7 +145,9 @@ class ErasureScan {
       if (target.key_remains) erasure.key_remains = true;
       changed = changed || erasure != earlier;
     }
-    // Also if no live file had a record, because the files of older snapshots may.
+
+    // The window is an erasure even if no live file had a record, because the files of older snapshots may
+    // have some, and only this operation drops those snapshots.
     if (changed) draft_.operation = Operation::erase;
     co_return result_;
   }
@@ -158,13 +166,15 @@ class ErasureScan {
     }
   };
 
-  // Returns the earliest time of the files that it has not reached.
+  // Rewrites files in lake order until the time or the draft is used up. Returns the earliest time of the
+  // files that it has not reached.
   Task<std::int64_t> scan() {
     const std::int64_t until = draft_.context.now_us() + kErasureSliceUs;
     const std::vector<PageEntry>& pages = draft_.inventory.pages;
     for (std::size_t index = 0; index < pages.size(); ++index) {
       const auto concerned = [&](const Target& target) { return target.overlaps(pages[index]); };
       if (std::ranges::none_of(std::views::values(targets_), concerned)) continue;
+
       const auto page = co_await draft_.page(index);
       if (!page) hold_up(concerned, pages[index].min_ts, page.error());
       for (auto files = page ? std::span(page->files) : std::span<const LiveFile>(); !files.empty();
@@ -173,6 +183,9 @@ class ErasureScan {
         for (const LiveFile& file : files) rest = std::min(rest, file.min_ts);
         for (const PageEntry& later : std::span(pages).subspan(index + 1))
           rest = std::min(rest, later.min_ts);
+
+        // The time limit applies only once the progress would move, or the next pass would read the same
+        // files.
         const bool advanced = rest > earliest_end_;
         if (draft_.stopped() || draft_.full() || (advanced && draft_.context.now_us() > until))
           co_return rest;
@@ -210,7 +223,9 @@ class ErasureScan {
   bool take_erased(const lake::Record& record) {
     const auto target = targets_.find(record.partition);
     if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
-    // What a restore has abandoned is not derived from erased data, and has no other copy.
+    // After a restore, `before` may have been moved past the request, to cover messages made from erased
+    // data. The rows that the restore abandoned in that time are no such messages, and they have no other
+    // copy.
     if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
       return false;
     ++target->second.dropped;
@@ -225,7 +240,7 @@ class ErasureScan {
     return first < *target.keys_elsewhere_before || std::ranges::any_of(draft_.pointer.abandoned, overlaps);
   }
 
-  // For a row that stays.
+  // For a row that is not erased, notes whether its key names an erased partition.
   void note_key(const lake::Record& record) {
     const std::optional<BytesView> key = MessageContent::of(record.payload).key;
     if (!key) return;
@@ -241,6 +256,8 @@ class ErasureScan {
     note(std::string(kHashedKeyPrefix) + hex_lower(xxh3_128(*key).view()));
   }
 
+  // Keeps the progress of the `concerned` erasures from passing the time `from`, at which a file is
+  // unreadable.
   void hold_up(FunctionRef<bool(const Target&)> concerned, std::int64_t from, const RunStop& why) {
     if (result_) result_ = tl::unexpected(why);
     for (auto& [name, target] : targets_)

@@ -1,15 +1,39 @@
-// The part of an erasure that a queue's owner does (docs/internals/erasure.md). On the sink's executor.
+// Removes the records of erased partitions from a queue's table. Used on the sink's executor.
+//
+// An erasure is a partition name and a log time, `before`. It may be reported as done only when no object in
+// the bucket has a record of that partition from before that time. Ordinary windows cannot leave such records
+// out, because a redo must write the same bytes as the first attempt. So they are mirrored like any other,
+// and removed afterwards by maintenance:
+//
+//   pending     the erasure is not yet recorded in the bucket (erasure/erasure_log.h)
+//   rewriting   once the lake is complete through `before`, a scan replaces each file that has such records
+//   deleting    no live file has one, but the replaced files are still in the bucket
+//   erased      the sweep has passed the last window of the scan
+//
+// The scan must wait for the lake to be complete. Otherwise a record that the sink had buffered before the
+// erasure could be committed behind the scan, and would stay for good.
+//
+// A scan can take many passes and outlast its owner. Its progress is a time below which no live file has a
+// record of the partition. That is stored in the inventory, so it commits together with the rewritten files,
+// and a crash can only make the scan repeat work. A window of the scan also drops all earlier snapshots of
+// the table, because they would keep the replaced files from being swept.
+//
+// If the sink knows of objects that it cannot rewrite or delete, such as those under an earlier prefix, the
+// erasure ends as `incomplete` instead. See docs/internals/erasure.md.
 #pragma once
 
 #include "sink/maintenance/draft.h"
 
 namespace queen::sink {
 
-// Reports the progress of earlier windows, and rewrites the files that have erased records, for some minutes
-// at most. `swept_k` is MaintenanceState::swept_k. A file that cannot be read is an error, but holds up only
-// the erasures that it may concern, and the draft stays valid.
-Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);  // in every pass, before any job
+// Tells the broker how far earlier windows and the sweep have taken each erasure. `swept_k` is
+// MaintenanceState::swept_k. Call it in every pass, before any job.
+Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);
+
+// Rewrites the files that have erased records, for some minutes at most. A file that cannot be read is an
+// error, but holds up only the erasures that it may concern, and the draft stays valid.
 Task<JobResult<void>> erase_records(Draft& draft);
+
 // Returns whether an erasure is waiting for the table, or is under way in it.
 bool has_due_erasures(const Draft& draft);
 

@@ -10,7 +10,8 @@ namespace {
 
 constexpr std::size_t kSkippedSpansMax = 16;
 
-// The root is small, because every pass rewrites it. Siblings differ, so that they do not all fill at once.
+// The number of extents above which a segment is pushed down to its children. The root is small, because
+// every pass rewrites it. Siblings get different capacities, so that they do not all fill at once.
 std::size_t capacity_of(const IndexSegment& node) {
   return node.level == 0 ? 4096 : kSegmentExtentsMax / 2 + node.prefix * 40'503 % (kSegmentExtentsMax / 2);
 }
@@ -29,17 +30,20 @@ class Indexer {
       const auto loaded = co_await load(index.segments[i]);
       if (!loaded) co_return tl::unexpected(loaded.error());
     }
+
     const auto added = co_await add_pages();
     if (!added) co_return added;
     co_return co_await flush();
   }
 
   PartitionIndex index;
-  bool damaged = false;               // a segment is
-  std::optional<RunStop> unreadable;  // a file that was skipped
+  bool damaged = false;               // a segment of the index is damaged
+  std::optional<RunStop> unreadable;  // why a file was skipped
 
  private:
-  // A commit is followed by another pass, so a window of its own waits for an interval's worth of files.
+  // Returns whether to index the files from `oldest` on now. Every commit is followed by another pass, so if
+  // no other job has work, the index waits until they span a maintenance interval. Otherwise each ordinary
+  // window would cause a maintenance window.
   bool worth_a_window(const LiveFile& oldest) const {
     return draft_.operation != Operation::append ||
            oldest.min_ts <= draft_.complete_through - sink_.node.maintenance_interval_us;
@@ -53,9 +57,11 @@ class Indexer {
       if (!page) co_return tl::unexpected(page.error());
       for (const LostRange& lost : page->lost)
         found_.push_back({partition_hash(lost.partition), {lost.ts_min, lost.ts_min}, lost.from, lost.to, 0});
+
       for (const LiveFile& file : page->files) {
         if (file.max_ts < from_) continue;
-        // The outputs of a merge share their times, so a step cannot end between them.
+        // The index records its progress as a time. The outputs of a merge share their times, so a pass
+        // cannot end between them.
         const bool full =
             (bytes >= draft_.bounds().indexed_bytes || files >= draft_.bounds().indexed_files) &&
             file.min_ts >= index.before;
@@ -78,6 +84,7 @@ class Indexer {
     }
     index.slice_bytes += file.object.bytes;
     index.before = std::max(index.before, std::min(file.max_ts, draft_.inventory.t_end - 1) + 1);
+
     FileScan scan(file.object, download_bytes_max(sink_.unit, sink_.node));
     for (bool more = true; more;) {
       Result<Bytes> bytes;
@@ -86,11 +93,13 @@ class Indexer {
         if (!got) co_return tl::unexpected(std::move(got.error()));
         bytes = std::move(*got);
       }
+
       const auto read = co_await on_builder(sink_, [&] { return add_records(scan, std::move(bytes)); });
       if (!read) skip(file, read.error());
       more = read.value_or(false);
       if (read && !more && scan.finish_sha256() != file.object.sha256)
         skip(file, {Errc::corrupt, "its SHA-256 differs from the manifest's"});
+
       draft_.context.report_memory(scan.memory_bytes() + found_.capacity() * sizeof(Extent));
       if (found_.size() < kSegmentExtentsMax / 2) continue;
       const auto flushed = co_await flush();
@@ -99,13 +108,15 @@ class Indexer {
     co_return JobResult<void>();
   }
 
-  // Returns whether the file has more.
+  // Gives `bytes` to the scan, and adds the extents of its next records to `found_`. Returns whether the file
+  // has more records.
   Result<bool> add_records(FileScan& scan, Result<Bytes> bytes) {
     constexpr std::size_t kStepBytes = 4 << 20, kRecordBytes = 256;
     if (!bytes) return bytes.error();
     if (scan.wanted())
       if (const Status taken = scan.supply(std::make_shared<const Bytes>(*std::move(bytes))); !taken)
         return taken.error();
+
     std::optional<std::string> name;
     for (std::size_t done = 0; done < kStepBytes;) {
       const auto next = scan.next();
@@ -140,6 +151,7 @@ class Indexer {
       auto got = co_await sink_.store.get_range(key, range);
       if (got.ok() && *got.value) co_return Got(tl::in_place, std::move(**got.value));
       if (got.ok()) co_return Got(tl::in_place, Error{Errc::not_found, "no such key"});
+
       const s3::S3Error& error = *got.error;
       if (!error.retriable && (error.failure == s3::Failure::body || error.status == kRangeNotSatisfiable))
         co_return Got(tl::in_place, Error{Errc::corrupt, error.message});
@@ -172,7 +184,8 @@ class Indexer {
     co_return co_await insert(0, std::exchange(found_, Extents()));
   }
 
-  // `extents` is not empty, and belongs to one node of the level.
+  // Adds `extents` to their segment at `level`, or to its children if it overflows. They are not empty, and
+  // all belong to the same segment.
   Task<JobResult<void>> insert(std::uint32_t level, Extents extents) {
     IndexSegment node{level, IndexSegment::prefix_of(extents.front().hash, level)};
     const auto stored = std::ranges::find_if(index.segments, [&](const IndexSegment& one) {
@@ -184,6 +197,7 @@ class Indexer {
       extents.insert(extents.end(), older->begin(), older->end());
       index.segments.erase(stored);
     }
+
     draft_.context.report_memory((level + 1) * extents.capacity() * sizeof(Extent));
     std::string sha256;
     auto body = co_await on_builder(sink_, [&]() -> Result<Bytes> {
@@ -197,6 +211,7 @@ class Indexer {
     });
     if (!body) co_return tl::unexpected(RunStop{QueueState::failed, body.error().what});
     if (body->empty()) co_return co_await push_down(level + 1, extents);
+
     auto key = co_await draft_.upload(std::make_shared<const Bytes>(*std::move(body)), sha256, "idx");
     if (!key) co_return tl::unexpected(std::move(key.error()));
     node.key = std::move(*key);
@@ -232,12 +247,15 @@ Task<JobResult<void>> index_files(Draft& draft, CheckIndex check) {
       draft.operation = Operation::summarize;
     draft.inventory.index = std::move(index);
   };
-  // A job that failed half way must not be committed.
+
+  // A job that failed half way has removed files without setting an operation. Indexing would set one, and so
+  // have that draft committed.
   if (draft.operation == Operation::append && !draft.removed.empty()) co_return JobResult<void>();
   if (!draft.context.sink.calls.reads_beyond_retention(draft.context.queue)) {
     use({});
     co_return JobResult<void>();
   }
+
   Indexer indexer(draft);
   const auto done = co_await indexer.run(check);
   if (done) use(std::move(indexer.index));

@@ -45,6 +45,7 @@ class PartitionScan {
         if (result_) result_ = tl::unexpected(std::move(page.error()));
         continue;
       }
+
       for (LiveFile& file : page->files) {
         if (!joins_group(file)) co_await flush();
         if (draft_.stopped() || draft_.full() ||
@@ -55,6 +56,7 @@ class PartitionScan {
         if (file.parquet() && file.max_ts >= merged_before) group_.push_back(std::move(file));
       }
     }
+
     co_await flush();
     merged_before = std::min(unfinished_from_, align_floor(Align::day, draft_.complete_through));
     co_return result_;
@@ -81,6 +83,7 @@ class PartitionScan {
     const auto period = period_of(group_.front());
     const bool asked = group_[group_.size() > 1 ? 1 : 0].min_ts < merge_before_;
     const bool over = *next_boundary(unit_of(period.first), period.second) <= draft_.complete_through;
+
     const std::size_t removed = draft_.removed.size();
     auto done = co_await merge_group(draft_, group_, over || asked);
     if (done && !done->empty()) done = tl::unexpected(RunStop{QueueState::failed, *done});
@@ -99,18 +102,20 @@ class PartitionScan {
 
 }  // namespace
 
-// Only the start of the lake order expires, so that no partition gets a gap.
+// Files expire only from the start of the lake order, so that no partition gets a gap between its records.
 Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy) {
   std::int64_t& expired_before = draft.inventory.expired_before;
   const bool drops = policy.drop_before > expired_before && policy.drop_before <= draft.complete_through;
   std::int64_t cutoff = drops ? policy.drop_before : 0;
   if (policy.retention_seconds > 0)
     cutoff = std::max(cutoff, draft.complete_through - policy.retention_seconds * kSecondUs);
+
   bool emptied = cutoff > 0;
   for (std::size_t index = 0; index < draft.inventory.pages.size() && emptied; ++index) {
     if (draft.full()) co_return JobResult<void>();
     auto page = co_await draft.page(index);
     if (!page) co_return tl::unexpected(std::move(page.error()));
+
     const std::size_t entries = page->size();
     auto kept = page->files.begin();
     for (; kept != page->files.end() && kept->max_ts < cutoff; ++kept) {
@@ -120,10 +125,12 @@ Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy) {
     page->files.erase(page->files.begin(), kept);
     emptied = page->files.empty();
     if (draft.inventory.pages[index].max_ts < cutoff) page->lost.clear();
+
     if (page->size() == entries) continue;
     draft.set_page(index, std::move(*page));
     draft.operation = Operation::expire;
   }
+
   if (drops) {
     expired_before = std::max(expired_before, policy.drop_before);
     draft.operation = emptied ? Operation::drop : Operation::expire;
@@ -139,6 +146,7 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
     for (const LiveFile& file : page->files) keys.insert(file.object.key);
     const auto missing = co_await missing_among(draft.context, draft.lease, std::move(keys));
     if (!missing) co_return tl::unexpected(missing.error());
+
     std::erase_if(page->files, [&](const LiveFile& file) {
       return !std::ranges::binary_search(*missing, file.object.key);
     });
@@ -150,10 +158,12 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
 }
 
 Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
+  // If the typed columns, the schemas or readBeyondRetention have changed, old files may need rewriting too.
   const std::uint32_t columns_hash =
       hash_of(draft.pointer.columns) + (draft.decodes ? 2 * (draft.pointer.decoding.schema_row + 1) : 0) +
       (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);
   if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.merged_before = 0;
+
   PartitionScan scan(draft, policy.compact_before);
   auto done = co_await scan.run(schedule.merged_before);
   if (!draft.removed.empty()) draft.operation = Operation::compact;
@@ -166,6 +176,7 @@ Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lea
   std::vector<iceberg::ManifestFile> manifests = table.manifests;
   std::erase_if(manifests, [](const iceberg::ManifestFile& manifest) { return manifest.files() == 0; });
   std::ranges::stable_sort(manifests, {}, &iceberg::ManifestFile::oldest_snapshot_id);
+
   TableStore store(context, lease);
   std::set<std::string> chosen(known.begin(), known.end());
   const std::uint64_t from = schedule.files_checked, to = from + context.sink.node.bounds.checked_files;
@@ -181,6 +192,7 @@ Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lea
       ++position;
     }
   }
+
   schedule.files_checked = to < end ? to : 0;
   auto missing = co_await missing_among(context, lease, std::move(chosen));
   if (missing && missing->size() > kMissingFilesShownMax) missing->resize(kMissingFilesShownMax);

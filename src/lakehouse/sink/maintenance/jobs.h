@@ -13,12 +13,13 @@ Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy);
 // Removes the files that are not in the bucket.
 Task<JobResult<void>> remove_missing_files(Draft& draft);
 
-// Merges each Iceberg partition from `schedule.merged_before` on, and advances that. A partition that
-// fails does not stop the others, so the draft may be worth committing after an error.
+// Merges the files of each Iceberg partition from the time `schedule.merged_before` on, and advances that
+// time. A partition that fails does not stop the others, so the draft may be worth committing after an error.
 Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
 
-// Looks for `known` and a few more of the table's files in the bucket: the oldest, which a lifecycle rule
-// deletes first, and the others in turn. Returns the keys of some that are missing. Writes nothing.
+// Checks that files of the table exist in the bucket: the `known` missing ones, the oldest, which a lifecycle
+// rule would delete first, and a few of the others, in turn. Returns the keys of some that are missing.
+// Writes nothing.
 Task<JobResult<std::vector<std::string>>> find_missing_files(QueueContext& context, Lease& lease,
                                                              const iceberg::Table& table,
                                                              std::vector<std::string> known,

@@ -22,13 +22,14 @@ constexpr std::int64_t kTurnPollUs = 100'000;
 // Bounds the delay if a setting changes while the table of a deleted queue is idle.
 constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
 
-// The list of jobs is shown outside any tenant, so it does not get the message.
+// `message` may name a tenant's queue. The node's job list is shared by all tenants, so it gets a fixed text.
 void record_failure(QueueContext& context, const std::string& message) {
   context.record_error("maintenance_failed", message);
   if (Job* job = context.sink.shared.job) job->fail("a pass failed; see the status of the sink");
 }
 
-// Visits policies or states. A policy reads as a state that has only the queue's name.
+// Visits the KV rows under `prefix`, which are table policies or maintenance states. A policy is parsed as a
+// state too, and then has only the queue's name.
 Task<std::optional<CallError>> each_maintenance_row(
     BrokerCalls& calls, std::string prefix,
     std::function<void(const MaintenanceState&, std::uint64_t version)> visit) {
@@ -60,18 +61,23 @@ class Maintainer::Pass {
       if (!loaded) co_return;
       co_await check_idle();
     }
+
     const bool periodic = job_.now_us() >= schedule_.pass_at_us;
     if (!periodic && !owner_.context_.maintenance_wanted) co_return;
-    // The run of a deleted queue waits for the pass, and must notice if the queue is created again.
+
+    // The queues of a sink run one pass at a time. A deleted queue does not wait for its turn, because its
+    // run is blocked until the pass ends, and must notice if the queue is created again.
     while (!job_.sink.maintenance.available()) {
       if (job_.interrupt.any() || owner_.context_.absent) co_return;
       co_await job_.interrupt.pause(kTurnPollUs);
     }
     const AsyncSemaphore::Permit permit = co_await job_.sink.maintenance.acquire();
+
     owner_.context_.maintenance_wanted = false;
     if (periodic) schedule_.pass_at_us = job_.now_us() + job_.sink.node.maintenance_interval_us;
     if (Job* listed = job_.sink.shared.job) listed->ran();
     if (enabled) status().running = true;
+
     const bool has_table = co_await load_table();
     if (has_table && periodic) co_await check_files();
     if (has_table && enabled) co_await mark_and_sweep();
@@ -96,26 +102,31 @@ class Maintainer::Pass {
     return result.has_value();
   }
 
-  // A corrupt row counts as absent, which removes and deletes nothing.
+  // Reads the queue's table policy, maintenance state and typed columns. Returns false if the call fails. A
+  // corrupt row counts as absent, which is safe: without it, nothing expires and nothing is deleted.
   Task<bool> load_documents() {
     std::vector<machine::KvOp> ops{kv_get(table_policy_key(job_.queue)), kv_get(state_key()),
                                    kv_get(columns_key(job_.queue))};
     const auto read = co_await job_.sink.calls.kv(std::move(ops));
     if (!read || read->ops.size() != 3) co_return false;
-    // An idle queue has no other window that could change the columns.
+
+    // A change of the typed columns is committed by a maintenance window, because an idle queue has no other.
     if (const auto& row = read->ops[2].row; row && !from_.pointer.dropped) {
       const auto wanted = parse_columns_document(row->value);
       if (wanted && *wanted != from_.pointer.columns && lake::check_evolution(from_.pointer.columns, *wanted))
         new_columns_ = lake::encode_columns(*wanted);
     }
+
     if (const auto& row = read->ops[0].row) {
       policy_ = parse_table_policy(row->value).value_or(TablePolicy());
       policy_version_ = row->version;
-      // A request concerns the records up to its time, which may not be in the lake yet.
+      // An operator's request concerns the records up to its own time, which may not be in the lake yet. So a
+      // pass starts when the policy changes, and again when the lake has reached the time of that change.
       const bool reached = row->updated_at <= from_.complete_through;
       if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
         owner_.context_.maintenance_wanted = true;
     }
+
     if (const auto& row = read->ops[1].row) {
       state_ = parse_maintenance_state(row->value).value_or(MaintenanceState());
       if (state_.marked_at == 0) state_.marked_at = row->updated_at;
@@ -160,54 +171,65 @@ class Maintainer::Pass {
                     static_cast<std::int64_t>(files / kFilesPerStep) * kStepUs);
   }
 
-  // Readers of Glue get the grace period too, from when it is seen to have reached the mark. Erasures depend
-  // on the sweep, so the wait is limited, and it counts from the stored mark so that a new owner does not
-  // renew it.
+  // Returns whether the sweep must wait for the table's entry in Glue. Readers who find the table there get
+  // the grace period too, from when the entry is seen to have reached the mark. Erasures depend on the sweep,
+  // so this wait is limited. The limit counts from the stored mark, so that a new owner does not renew it.
   bool waits_for_glue() {
     if (job_.sink.glue == nullptr) return false;
     const std::uint64_t reached_k = owner_.context_.glue_k >= state_.marked_k ? state_.marked_k : 0;
     if (std::exchange(schedule_.glue_marked_k, reached_k) != reached_k) schedule_.glue_reached_at = from_.now;
+
     if (reached_k != 0 && from_.now - schedule_.glue_reached_at >= delete_grace_us(job_.sink.node))
       return false;
     return from_.now - sweep_delay_us() - job_.sink.unit.glue.wait_us < state_.marked_at;
   }
 
+  // Sweeps if the mark is older than the grace period, and then marks the current table if it has changed.
   Task<void> mark_and_sweep() {
     const Committed& pointer = from_.pointer;
     const bool changed = pointer.table != state_.table || pointer.inventory != state_.inventory;
     if (state_.marked_k == 0 && !changed) co_return;
+
     if (state_.marked_k != 0) {
       if (waits_for_glue() || from_.now - sweep_delay_us() < state_.marked_at) co_return;
-      // The runs of a deleted queue are too short for TableWriter to write the hint a second time.
+      // A late PUT may have put back an old version hint, whose metadata the sweep deletes. TableWriter
+      // corrects that by writing the hint a second time, but the runs of a deleted queue end too soon for
+      // that.
       if (owner_.context_.absent && !pointer.dropped) {
         TableStore store(job_, owner_.lease_);
         const bool hinted = co_await store.write_hint(pointer.table);
         if (!hinted) co_return;
       }
-      SweepRequest request{state_, pointer, table_.metadata.uuid};
+
+      SweepRequest request{.mark = state_, .pointer = pointer, .uuid = table_.metadata.uuid};
       const auto swept = co_await sweep(job_, owner_.lease_, std::move(request), status().objects_deleted);
       if (!swept) report(swept.error().stop);
       if (!swept && !(swept.error().damaged && changed)) co_return;
       state_.swept_k = std::max(state_.swept_k, swept.value_or(0));
     }
+
     state_.marked_k = changed ? pointer.k : 0;
-    state_.marked_at = 0;
+    state_.marked_at = 0;  // stands for the log time at which the row is written
     state_.table = pointer.table;
     state_.inventory = pointer.inventory;
     co_await store_state();
   }
 
-  // Snapshots expire when another is added, so an idle table needs an empty one at this time.
+  // Old snapshots are dropped only when a new one is added. Returns the log time at which an idle table needs
+  // an empty snapshot for that purpose.
   std::int64_t snapshots_expire_at() const {
     const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
     if (snapshots.size() < 2) return INT64_MAX;
     const iceberg::Snapshot& last = snapshots.back();
-    // The snapshot before a repair may have a damaged inventory, which holds up the sweep.
+    // A single older snapshot may stay if the last one removed no file. The exception is the snapshot before
+    // a repair, whose damaged inventory would hold up the sweep.
     if (snapshots.size() == 2 && last.removed.files == 0 && last.operation != "delete") return INT64_MAX;
     return (std::min(last.timestamp_ms, from_.complete_through / 1000) + 1) * 1000 +
            snapshot_age_us(job_.sink);
   }
 
+  // Checks whether the table of a deleted queue is still idle, as become_idle() has stored. If it no longer
+  // is, clears that state and asks for a full pass.
   Task<void> check_idle() {
     const bool idle = from_.queue_missing && from_.now < state_.idle_until &&
                       state_.idle_k == from_.pointer.k && state_.idle_policy == policy_version_;
@@ -223,10 +245,12 @@ class Maintainer::Pass {
     const bool requested =
         repairs() || std::max(policy_.drop_before, policy_.compact_before) > from_.complete_through;
     if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
+
+    // The next work is the earliest of: the expiry of snapshots, the sweep, a merge and the expiry of a file.
     std::int64_t until = std::min(from_.now + kTableIdleMaxUs, snapshots_expire_at());
     if (state_.marked_k != 0)
       until = std::min(until, (state_.marked_at != 0 ? state_.marked_at : from_.now) + sweep_delay_us());
-    for (const Align unit : {Align::hour, Align::day})  // merging waits for their ends
+    for (const Align unit : {Align::hour, Align::day})  // the last merge waits for its hour or day to end
       if (const std::int64_t end = *next_boundary(unit, from_.pointer.t_end - 1);
           end > from_.complete_through)
         until = std::min(until, end);
@@ -238,6 +262,7 @@ class Maintainer::Pass {
       until = std::min(until, std::min(oldest, from_.now) + policy_.retention_seconds * kSecondUs);
     }
     if (until <= from_.now) co_return;
+
     state_.idle_until = until;
     state_.idle_k = from_.pointer.k;
     state_.idle_policy = policy_version_;
@@ -268,10 +293,12 @@ class Maintainer::Pass {
     co_await report_erasures(draft, state_.swept_k);
     for (std::size_t tried = 0; tried < kJobs.size() && unused(); ++tried) {
       const Operation job = kJobs[schedule_.next_job++ % kJobs.size()];
-      // Files of a table that is being dropped must not be merged with those of its successor.
+      // While a request to drop the table is pending, nothing is merged. A file that had both old records and
+      // those of a recreated queue could not be dropped.
       if (job == Operation::compact && policy_.drop_before > draft.inventory.expired_before) continue;
       succeeded(co_await run_job(job, draft));
     }
+
     if (unused()) schedule_.next_job = 0;
     if (unused() && (draft.new_entries >= draft.bounds().unsummarized_entries || draft.new_losses ||
                      snapshots_expire_at() <= from_.complete_through || !new_columns_.empty()))
@@ -293,7 +320,8 @@ class Maintainer::Pass {
     return true;
   }
 
-  // Only an operator may give up missing files. If this fails, the erasure goes on and ends as incomplete.
+  // Returns whether the inventory was rebuilt and can be used. It is discarded if files are missing, because
+  // only an operator may give those up. Without a rebuild, the erasure goes on and ends as incomplete.
   Task<bool> rebuild_for_erasure(Draft& draft) {
     const auto rebuilt = co_await rebuild_inventory(draft, table_);
     const bool usable = succeeded(rebuilt) && draft.operation == Operation::repair && draft.removed.empty();
@@ -312,24 +340,31 @@ class Maintainer::Pass {
       const bool rebuilt = co_await rebuild_for_erasure(draft);
       if (!rebuilt) co_return;
     }
+
+    // The operation stays `append` until a rebuild or a job has found work.
     if (draft.operation == Operation::append) {
       auto opened = co_await draft.open();
       if (opened) opened = co_await check_new_windows(draft, table_);
       if (!succeeded(opened) || schedule_rebuild(draft)) co_return;
       co_await run_jobs(draft);
     }
+
     draft.inventory.other_prefix |= state_.other_prefix;
     if (draft.inventory.other_prefix && !std::exchange(state_.other_prefix, true)) co_await store_state();
     succeeded(co_await index_files(draft, check));
     if (draft.stopped()) co_return;
     if (draft.operation == Operation::append) co_return co_await become_idle(draft);
+
     const auto root = co_await draft.store();
     if (!succeeded(root)) co_return;
-    owner_.prepared_ = Prepared{draft.operation,      *root,
-                                draft.pointer.k,      draft.inventory.expired_before,
-                                draft.removed.size(), draft.added.size()};
-    owner_.prepared_->columns = new_columns_;
-    owner_.prepared_->first_upload = draft.first_upload;
+    owner_.prepared_ = Prepared{.operation = draft.operation,
+                                .inventory = *root,
+                                .through_k = draft.pointer.k,
+                                .expired_before = draft.inventory.expired_before,
+                                .files_removed = draft.removed.size(),
+                                .files_written = draft.added.size(),
+                                .columns = new_columns_,
+                                .first_upload = draft.first_upload};
     for (const LiveFile& file : draft.added) owner_.prepared_->bytes_written += file.object.bytes;
     for (const LiveFile& file : draft.removed) std::erase(owner_.context_.row.missing_files, file.object.key);
   }
@@ -344,7 +379,7 @@ class Maintainer::Pass {
   std::string new_columns_;
   iceberg::Table table_;
   bool repair_failed_ = false;
-  std::string error_;  // the first
+  std::string error_;  // the first error of this pass
 };
 
 Maintainer::Maintainer(QueueContext& context, Lease& lease)
@@ -370,8 +405,10 @@ bool Maintainer::due(const Committed& pointer) {
     status->last_k = pointer.maintained_k;
     status->expired_before = pointer.expired_before;
   }
+
   if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;
-  // The grace period begins only when readers of the hint see the same table as those of the catalog.
+  // A pass may mark the table, which starts the grace period. So it waits until the version hint names the
+  // committed table, and no new reader can begin with an older one.
   if (!table_current(pointer)) return false;
   const MaintenanceSchedule& schedule = context_.schedule;
   return context_.now_us() >= schedule.pass_at_us ||
@@ -395,7 +432,8 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
 }
 
 MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t complete_through) const {
-  // The queue has been created again, and has a window that the table must keep.
+  // If the queue was created again during the pass and has committed a window, the table must keep that
+  // window. So the table is not dropped; only its old files are removed.
   const bool revived = prepared_->operation == Operation::drop && pointer.k > prepared_->through_k;
   const SinkContext& sink = context_.sink;
   return MaintenanceIntent{.k = pointer.k + 1,
@@ -443,10 +481,13 @@ Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls
     const bool idle = now_us < state.idle_until && state.idle_policy == (policy ? policy.mapped() : 0);
     if (!dropped && !idle) queues.push_back(state.queue);
   };
+
   auto error = co_await each_maintenance_row(calls, std::string(kTablePolicyPrefix), add_policy);
   if (!error) error = co_await each_maintenance_row(calls, maintenance_state_prefix(sink), add_state);
   if (error) co_return tl::unexpected(*error);
-  // The rest have had no pass, and need none unless they have a window.
+
+  // The remaining queues have a policy but no state, so they have had no pass. They need one only if they
+  // have a committed window.
   for (const auto& policy : policies) {
     const auto pointer = co_await calls.kv_one(kv_get(committed_key(sink, policy.first)));
     if (!pointer) co_return tl::unexpected(pointer.error());

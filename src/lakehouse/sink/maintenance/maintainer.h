@@ -1,6 +1,25 @@
-// Runs the maintenance of one queue in passes, beside mirroring. A pass checks for missing files, sweeps, and
-// prepares at most one maintenance window, which the run commits between two of its own. With maintenance
-// turned off it only checks.
+// Runs the maintenance of one queue: it merges small files, removes expired and erased records, and deletes
+// the objects that nothing refers to any more.
+//
+// This work can take minutes, so it runs beside mirroring, in *passes*. But both change the same table, and
+// readers may be using any of its files. So a pass never changes a live object. It uploads new files and a
+// new list of the live files, the *inventory*, under new keys (draft.h). The run of the queue then commits
+// that inventory between two ordinary windows, as a *maintenance window* without records:
+//
+//   run    window 41 --- window 42 --- window 43 --- maintenance window 44 --- window 45
+//                 \                                  /
+//   pass           merges files of windows 1 to 41 --
+//
+//   live files after 44: those of the new inventory, then the objects of 42 and 43
+//
+// An inventory names the last window that it stands for, so the windows that commit during a pass stay live.
+// A maintenance window has an intent, a manifest and a fenced commit like any other
+// (commit/commit_sequence.h). So it takes effect whole or not at all, and a pass that fails or belongs to a
+// former owner leaves only unreferenced objects. The files that a window removes from the table stay in the
+// bucket, until a later pass deletes them (sweep.h).
+//
+// A pass checks for missing files, sweeps, and prepares at most one window. With maintenance turned off it
+// only checks. See docs/formats/maintenance.md.
 #pragma once
 
 #include "iceberg/snapshot_builder.h"
@@ -30,18 +49,19 @@ class Maintainer {
   // Returns the window that a pass has prepared, to follow `pointer`. The caller commits it and calls
   // committed(), or ends the run.
   MaintenanceIntent window(const Committed& pointer, std::int64_t complete_through) const;
-  // The first object that was written for that window; valid until committed().
+  // The first object that the pass uploaded for its window; valid until committed().
   const ManifestObject& first_upload() const { return prepared_->first_upload; }
   void committed(const MaintenanceIntent& intent);
 
   Task<void> wait() { return passes_.join(); }
-  // Makes the pass end soon, and no other start.
+  // Makes the running pass end soon, and keeps any other from starting.
   void interrupt() { job_.interrupt.stop(); }
-  // Also cancels the queue's requests to the bucket, and waits.
+  // Interrupts the running pass, cancels the queue's requests to the bucket, and waits for the pass to end.
   Task<void> stop();
 
  private:
   class Pass;
+  // The window that a pass has prepared, and that has yet to be committed.
   struct Prepared {
     Operation operation;
     std::string inventory;
@@ -56,7 +76,7 @@ class Maintainer {
 
   QueueContext& context_;
   Lease& lease_;
-  QueueContext job_;
+  QueueContext job_;  // the context of the passes, which has its own interrupt
   TaskGroup passes_;
   std::optional<Prepared> prepared_;
 };

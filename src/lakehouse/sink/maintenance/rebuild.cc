@@ -33,6 +33,7 @@ Status put_in_lake_order(std::span<LiveFile> files, std::vector<PartitionStart>&
     if (starts[i - 1].name_hash == starts[i].name_hash &&
         successors[starts[i - 1].file].insert(starts[i].file).second)
       ++predecessors[starts[i].file];
+
   for (std::size_t i = 0; i < files.size(); ++i)
     if (predecessors[i] == 0) order.push_back(i);
   for (std::size_t i = 0; i < order.size(); ++i)
@@ -40,6 +41,7 @@ Status put_in_lake_order(std::span<LiveFile> files, std::vector<PartitionStart>&
       if (--predecessors[next] == 0) order.push_back(next);
   if (order.size() < files.size())
     return Error{Errc::corrupt, "it and the other files of its time have no order"};
+
   const std::vector<LiveFile> unordered(files.begin(), files.end());
   for (std::size_t i = 0; i < order.size(); ++i) files[i] = unordered[order[i]];
   return {};
@@ -57,8 +59,8 @@ Status describe_from_footer(LiveFile& file, BytesView tail) {
   return add_statistics(file.object, tail);
 }
 
-// Each step does nothing once `stop_` is set. A file that only the table knew has no SHA-256 until it is
-// read.
+// One attempt to rebuild an inventory. Each step does nothing once `stop_` is set. A file that is known only
+// from the table has an empty SHA-256 until it has been read.
 class InventoryRebuild {
  public:
   InventoryRebuild(Draft& draft, const iceberg::Table& table)
@@ -69,6 +71,7 @@ class InventoryRebuild {
   Task<JobResult<void>> run() {
     if (table_.snapshot_id() != draft_.pointer.k && !draft_.pointer.dropped)
       stop_ = cannot_read(draft_.pointer.table, "a repair needs the table's metadata");
+
     co_await salvage_inventory();
     const std::ptrdiff_t summarized_files = std::ssize(all_.files);
     const bool inventory_damaged = damaged_;
@@ -76,6 +79,7 @@ class InventoryRebuild {
     if (inventory_damaged) co_await salvage_losses();
     co_await add_files_of_table(summarized_files);
     co_await order_files();
+
     if (stop_) co_return tl::unexpected(*stop_);
     if (damaged_) fill_draft();
     co_return JobResult<void>();
@@ -116,10 +120,12 @@ class InventoryRebuild {
   }
 
   Task<void> salvage_inventory() {
-    // Without a root, the objects of earlier windows may have been replaced, and may have erased records.
+    // If the root is lost, the manifests up to the last maintenance window still must not be used. Their
+    // objects may have been replaced, and may have erased records.
     root_.through_k = draft_.pointer.maintained_k;
     root_.expired_before = draft_.pointer.expired_before;
     if (draft_.pointer.inventory.empty()) co_return;
+
     auto root = co_await salvage(draft_.pointer.inventory, parse_inventory);
     if (root) root_ = std::move(*root);
     note_prefix(draft_.pointer.inventory);
@@ -143,8 +149,9 @@ class InventoryRebuild {
     }
   }
 
-  // The table does not have the lost ranges. They are in the pages of a lost root, and in what a lost page
-  // replaced if that is not deleted yet. Unlike a file, a loss stays true, so any copy will do.
+  // Collects lost ranges from every page and manifest in the bucket, because the table does not have them.
+  // They may be in the pages of a missing root, or in older pages that the sweep has yet to delete. An
+  // outdated page may list a removed file, but a loss stays true, so any copy will do.
   Task<void> salvage_losses() {
     const auto folder_of = [](const std::string& key) { return key.substr(0, key.rfind('/') + 1); };
     co_await salvage_losses_in(folder_of(draft_.pointer.inventory), parse_page);
@@ -183,15 +190,18 @@ class InventoryRebuild {
       if (!proceed(JobResult<void>())) co_return;
       for (const ManifestObject& object : *objects) unknown[object.key] = fingerprint_of(object);
     }
+
     const auto contradicted = [&](const LiveFile& file) {
       const auto listed = unknown.find(file.object.key);
       if (listed == unknown.end()) return file.parquet() && table_.metadata.windows_omitted == 0;
       return listed->second != fingerprint_of(file);
     };
-    // The hashes of the inventory vouch for its own entries.
+    // Only the files from window manifests are compared with the table. The first `summarized_files` are from
+    // pages of the inventory, which their hashes protect.
     const auto kept = std::remove_if(all_.files.begin() + summarized_files, all_.files.end(), contradicted);
     damaged_ = damaged_ || kept != all_.files.end();
     all_.files.erase(kept, all_.files.end());
+
     for (const LiveFile& file : all_.files) unknown.erase(file.object.key);
     for (auto next = unknown.begin(); next != unknown.end() && !stop_; ++next)
       co_await add_unknown(next->first);
@@ -205,12 +215,14 @@ class InventoryRebuild {
       stop_ = cannot_read(key, "the table lists it, but it is not a file of this queue");
       co_return;
     }
+
     const auto bytes = co_await head_object(context_, draft_.lease, key);
     if (!proceed(bytes)) co_return;
     if (!*bytes) {
       missing_.push_back(std::move(file));
       co_return;
     }
+
     file.object.bytes = **bytes;
     FileScan scan(file.object, decoding_bytes_max(context_.sink));
     const auto describe = [&](BytesView tail) {
@@ -237,9 +249,11 @@ class InventoryRebuild {
   }
 
   Task<void> read_file(LiveFile& file, std::size_t index) {
-    // A known file that is missing needs no place: the next step of the repair removes it.
+    // If a file with a known entry is missing, its order does not matter: remove_missing_files() removes it
+    // in a later pass.
     const auto bytes = co_await head_object(context_, draft_.lease, file.object.key);
     if (!proceed(bytes) || (!*bytes && !file.object.sha256.empty())) co_return;
+
     FileScan scan(file.object, decoding_bytes_max(context_.sink));
     const auto note_starts = [&, limit = decoding_bytes_max(context_.sink)](BytesView) -> Status {
       while (starts_.size() * sizeof(PartitionStart) <= limit) {
@@ -256,7 +270,8 @@ class InventoryRebuild {
     if (!stop_ && file.object.sha256.empty()) file.object.sha256 = scan.finish_sha256();
   }
 
-  // Times order the files, except where they overlap, as those of one merge do.
+  // Puts the files in lake order. Their times decide, except among files whose times overlap, as those of one
+  // merge do. If such a group has a file whose entry was lost, the group is read to find the order.
   Task<void> order_files() {
     std::ranges::stable_sort(all_.files, {}, &LiveFile::min_ts);
     for (std::span<LiveFile> rest = all_.files; !rest.empty() && !stop_;) {
@@ -265,9 +280,11 @@ class InventoryRebuild {
       std::size_t count = 0;
       for (; count < rest.size() && rest[count].min_ts <= max_ts; ++count)
         max_ts = std::max(max_ts, rest[count].max_ts);
+
       const std::span<LiveFile> files = std::exchange(rest, rest.subspan(count)).first(count);
       if (std::ranges::none_of(files, [](const LiveFile& file) { return file.object.sha256.empty(); }))
         continue;
+
       starts_.clear();
       for (std::size_t i = 0; i < count && !stop_; ++i) {
         co_await read_file(files[i], i);
@@ -286,12 +303,16 @@ class InventoryRebuild {
     context_.log.warn("inventory_rebuilt", {{"files", all_.files.size()}, {"missing", missing_.size()}});
     draft_.removed = std::move(missing_);
     Inventory& out = draft_.inventory = std::move(root_);
-    // The lost parts may have listed objects that the table omits, which the sweep must not take for garbage.
+
+    // If the table omits windows, the lost parts of the inventory may have been the only list of their
+    // objects. The new inventory then claims no existing object, so that the sweep does not take those for
+    // garbage.
     const bool complete = table_.metadata.windows_omitted == 0;
     out.first_k = complete ? 1 : pointer.k + 1;
     out.first_generation = complete ? 0 : pointer.maintained_k;
     out.omitted_before = all_.files.empty() ? pointer.t_end : all_.files.front().min_ts;
     if (complete && draft_.removed.empty()) out.omitted_before = 0;
+
     out.through_k = pointer.k;
     out.t_end = pointer.t_end;
     out.index = {};
@@ -321,8 +342,9 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
   const Committed& pointer = draft.pointer;
   const bool idle =
       draft.first_new_k == pointer.k && pointer.maintained_k == pointer.k && draft.new_files.empty();
-  // A damaged table proves nothing: it is rebuilt from these manifests.
+  // A table that is damaged or behind cannot serve as a check, because it is rebuilt from the same manifests.
   if (idle || table.snapshot_id() != pointer.k) co_return JobResult<void>();
+
   const auto differs = [&draft](std::uint64_t k, std::string_view how) {
     return tl::unexpected(RunStop{QueueState::failed, fmt::format("{} {}; run `queenctl lake repair`",
                                                                   manifest_key(draft.context.path, k), how)});
@@ -338,6 +360,7 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
           k >= draft.first_new_k && draft.new_files.erase(fingerprint_of(object)) == 0)
         co_return differs(k, "differs from the table");
   }
+
   if (draft.new_files.empty() || table.metadata.windows_omitted > 0) co_return JobResult<void>();
   co_return differs(draft.first_new_k, "or a later manifest has a file that the table lacks");
 }

@@ -7,8 +7,9 @@
 
 namespace queen::sink {
 
-// Window manifests have no checksum, and a wrong one would have a live file deleted or an erasure skip it.
-// This fails unless those that open() added agree with `table`, whose files are named by their hashes.
+// Fails unless the window manifests that Draft::open() added agree with `table`. A manifest has no checksum,
+// and a wrong one could make the sweep delete a live file, or an erasure skip one. The files of the table can
+// be trusted, because they are named by their hashes.
 Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& table);
 
 // Takes the place of Draft::open(), and sets the operation `repair`, if a part of the inventory or a later

@@ -15,7 +15,8 @@ namespace queen::sink {
 namespace {
 
 constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
-// Of records. Long steps cost less, because they seldom change threads. A short one delays a request less.
+// The bytes of records in one step on a builder. Long steps cost less, because they seldom change threads.
+// Short steps are used while clients write, because they delay a request less.
 constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 constexpr std::int64_t kRewritePauseUs = 100'000;
 constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, with TLS and page faults
@@ -25,7 +26,7 @@ constexpr std::int64_t kIdleWindows = 12;
 constexpr std::uint32_t kLookupHashIncrement = 1;
 constexpr int kRewriteMissesMax = 1024;  // see look_up_schemas()
 
-// An output is built in memory.
+// The target size of a merged file. It is limited by the memory budget, because a file is built in memory.
 std::uint64_t merged_file_bytes(const SinkContext& sink) {
   return std::min(sink.unit.target_bytes, sink.node.memory_bytes / 4);
 }
@@ -36,7 +37,8 @@ std::uint64_t stored_bytes_of(FileRun files) {
   return bytes;
 }
 
-// What one registry could not decode says nothing about another.
+// Returns the file's `decoded_through` if it applies to the registry `source`. That one registry could not
+// decode a value says nothing about another.
 std::optional<std::uint32_t> decoded_through(const LiveFile& file, std::string_view source) {
   return file.decoded_source.empty() || file.decoded_source == source ? file.decoded_through : std::nullopt;
 }
@@ -65,7 +67,7 @@ struct RewriteFailure {
   RunStop stop;
   std::optional<std::size_t> damaged_input = {};
   bool out_of_memory = false;  // fewer inputs may fit
-  bool again = false;          // with new schemas, or without decoding for the reason in `stop`
+  bool again = false;          // repeat it with new schemas, or without decoding because of `stop`
 };
 
 // One attempt to replace consecutive files. A failed one can leave outputs in the bucket for the sweep.
@@ -88,6 +90,7 @@ class Rewrite {
     if (!failure) failure = co_await merge_inputs();
     if (!failure) failure = check_inputs();
     if (failure || unchanged()) co_return failure;
+
     for (LiveFile& file : outputs_) mark_decoded(file);
     std::vector<LiveFile> removed(inputs_.begin(), inputs_.end());
     auto replaced = co_await draft_.replace(std::move(removed), std::move(outputs_));
@@ -95,12 +98,12 @@ class Rewrite {
     co_return std::nullopt;
   }
 
-  // run() takes the first inputs that fit in memory, and two in any case.
+  // The number of inputs that run() has used: the first ones that fit in memory together, and at least two.
   std::size_t inputs_taken() const { return inputs_.size(); }
   std::uint64_t dropped() const { return dropped_.count; }
 
  private:
-  // An erasure is not paced.
+  // Reports processor time to the node's pacer, and returns how long to pause. An erasure is never slowed.
   std::int64_t charge(std::int64_t us) {
     return sink_.shared.pacer.charge(drops_ ? Pace::none : Pace::merge, us);
   }
@@ -143,19 +146,22 @@ class Rewrite {
     co_return result;
   }
 
-  // A builder runs a tenant's work in order, so a window waits for one step at most. When windows queue up
-  // for slots, the steps also become rare; they do not stop, because an erasure must end.
+  // Pauses between two steps, so that mirroring comes first. A builder runs a tenant's work in order, so a
+  // window waits for one step at most. When windows queue up for slots, the steps also become rare. They do
+  // not stop, because an erasure must end.
   Task<Failure> yield() {
     std::int64_t pause_us = next_step_at_us_ - draft_.context.now_us();
     if (pause_us <= 0 && !(sink_.shared.windows.available() && sink_.windows.available()))
       pause_us = kRewritePauseUs;
     if (pause_us > 0) co_await draft_.context.interrupt.pause(pause_us);
+
     step_bytes_ = !drops_ && sink_.shared.pacer.clients_write() ? kShortStepBytes : kLongStepBytes;
     if (auto stop = draft_.stopped()) co_return RewriteFailure{std::move(*stop)};
     co_return std::nullopt;
   }
 
-  // The client has already retried, and waiting longer would hold memory that mirroring may need.
+  // Downloads the range that an input wants. A failure is not retried: the client has already retried, and
+  // waiting longer would hold memory that mirroring may need.
   Task<Failure> fetch(std::size_t input) {
     FileScan& scan = scans_[input];
     const std::string& key = inputs_[input].object.key;
@@ -168,6 +174,7 @@ class Rewrite {
     }
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
+
     // A download runs on other threads, so its cost is estimated.
     if (const std::int64_t us = charge(std::ssize(**got.value) / kDownloadBytesPerCpuUs); us > 0)
       co_await draft_.context.interrupt.pause(us);
@@ -195,6 +202,7 @@ class Rewrite {
         }
         co_await opens.join();
       }
+
       if (failures[i]) co_return failures[i];
       bytes += scans_[i].estimated_memory_bytes();
       if (i >= 2 && bytes > input_memory_bytes()) inputs_ = inputs_.first(i);
@@ -219,7 +227,8 @@ class Rewrite {
          .expected_bytes = output_memory_bytes() + output_memory_bytes() / 4});
   }
 
-  // Only the merge shows which ids the files have, so it is repeated if that leads to new schemas.
+  // Looks up the schema ids that the decoder did not know. Only merging shows which ids the files have, so
+  // the merge is repeated if the lookup finds new schemas.
   Task<Failure> look_up_unknown_ids() {
     if (!decoder_ || decoder_->unknown_ids().empty()) co_return std::nullopt;
     auto found =
@@ -251,6 +260,7 @@ class Rewrite {
     // Splitting a single file would only make a small one.
     if (inputs_.size() > 1) limits.output_bytes = merged_file_bytes(sink_);
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
+
     Merge merge(scans_, limits, drops_, decoder_ ? &*decoder_ : nullptr);
     std::unique_ptr<lake::RecordWriter> output;
     while (true) {
@@ -262,12 +272,14 @@ class Rewrite {
           std::max(draft_.context.job_bytes, merge.input_memory_bytes() + output->encoded_bytes()));
       dropped_ = merge.dropped();
       if (*step == Merge::Step::done) break;
+
       Failure failure = co_await yield();
       if (!failure && *step == Merge::Step::wants_range) failure = co_await fetch(merge.input());
       if (!failure && *step == Merge::Step::output_full)
         failure = co_await store(std::exchange(output, nullptr));
       if (failure) co_return failure;
     }
+
     filled_ = merge.filled();
     const Failure again = co_await look_up_unknown_ids();
     if (again) co_return again;
@@ -278,8 +290,8 @@ class Rewrite {
   // Finishes an output, decodes it again, and uploads it.
   Task<Failure> store(std::unique_ptr<lake::RecordWriter> output) {
     const std::string extension(lake::extension(output_kind()));
-    // With the bounds of all inputs, retention cannot remove a partition's later records before its earlier
-    // ones.
+    // Every output gets the time bounds of all inputs, so that they expire together. Otherwise retention
+    // could remove a partition's later records before its earlier ones.
     LiveFile file{.object = {},
                   .min_ts = std::ranges::min_element(inputs_, {}, &LiveFile::min_ts)->min_ts,
                   .max_ts = std::ranges::max_element(inputs_, {}, &LiveFile::max_ts)->max_ts};
@@ -287,6 +299,7 @@ class Rewrite {
     if (file.parquet())
       file.columns_hash = hash_of(draft_.pointer.columns) + (small_groups_ ? kLookupHashIncrement : 0);
     file.object.records = output->records();
+
     FileScan scan(file.object, UINT64_MAX);
     std::shared_ptr<const Bytes> body;
     Result<bool> ended = co_await run_step([&]() -> Result<bool> {
@@ -305,6 +318,7 @@ class Rewrite {
       ended = co_await run_step([&] { return scan_one_step(scan, step_bytes_); });
     }
     if (!ended) co_return bad_output(ended.error().what);
+
     written_.add(scan.digest());
     file.object.sha256 = scan.finish_sha256();
     auto key = co_await draft_.upload(std::move(body), file.object.sha256, extension);
@@ -314,6 +328,8 @@ class Rewrite {
     co_return std::nullopt;
   }
 
+  // Checks that each input is the file that its manifest describes, and that every record was written or
+  // erased.
   Failure check_inputs() {
     RecordDigest read = filled_, accounted = written_;
     for (std::size_t i = 0; i < inputs_.size(); ++i) {
@@ -346,7 +362,9 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
   const SinkContext& sink = draft.context.sink;
   const std::int64_t idle_us =
       std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
-  // Other files may be from before the option was set, with row groups that are too large for a lookup.
+
+  // A file is rewritten by itself if it has other typed columns, or values that new schemas may decode. So is
+  // a large file from before readBeyondRetention was set, whose row groups are too large for a lookup.
   const auto has_old_columns =
       [&draft, hash = hash_of(draft.pointer.columns),
        lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
@@ -357,6 +375,7 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
         if (file.columns_hash == hash + kLookupHashIncrement) return false;
         return file.columns_hash != hash || (lookups && file.object.bytes > kMiB);
       };
+
   return {.target_bytes = merged_file_bytes(sink),
           .settled = closed || (!group.empty() && group.back().max_ts + idle_us <= draft.complete_through),
           .has_old_columns = has_old_columns,
@@ -370,12 +389,14 @@ Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile>
   std::vector<FileRun> runs = choose_runs(group, policy);
   std::ranges::reverse(runs);
   std::string damage;
-  // A bounded round loses little in a failover, and lets an erasure go next.
+
+  // The output of a round is bounded, so that a failover wastes little work and an erasure can go next.
   while (!runs.empty() && !draft.full() &&
          stored_bytes_of(draft.added) < kMergeTargetsMax * policy.target_bytes) {
     const FileRun run = runs.back();
     runs.pop_back();
     if (!needs_rewrite(run, policy)) continue;
+
     Rewrite rewrite(draft, run, nullptr);
     auto failure = co_await rewrite.run();
     if (!failure) {

@@ -1,8 +1,9 @@
 // The maintenance jobs that rewrite data files (docs/formats/lake.md, "Rewritten objects"). They run on the
-// sink's executor, encode on its builder threads, and charge their memory to the tenant. Outputs have the
-// typed columns of the draft's pointer. They keep decoded values, and a merge adds missing ones.
-// They replace the inputs in the draft only after they have been
-// decoded again and compared with them. The caller sets the draft's operation.
+// sink's executor, encode on its builder threads, and charge their memory to the tenant.
+//
+// Outputs have the typed columns of the draft's pointer. They keep decoded values, and a merge adds missing
+// ones. They replace the inputs in the draft only after they have been decoded again and compared with the
+// inputs. The caller sets the draft's operation.
 #pragma once
 
 #include <functional>

@@ -21,21 +21,27 @@ class Sweep {
     if (oldest->id == 0) co_return 0;
     if (!oldest->inventory.empty()) co_await keep_inventory(oldest->inventory);
     const bool damaged = stop_ && stop_->state == QueueState::failed;
-    // A repair has replaced that inventory, and the sweep resumes once its snapshots have expired.
+    // If a repair has since replaced the damaged inventory, this is no error. The sweep resumes once the
+    // snapshots that use the damaged one have expired.
     if (damaged && oldest->inventory != request.pointer.inventory &&
         oldest->timestamp_ms < request.mark.repaired_at / 1000)
       co_return 0;
     if (stop_) co_return tl::unexpected(TableError{*stop_, damaged});
-    // Without it, a node that is restored from a backup could take the deleted windows for unwritten ones.
+
+    // The marker is written before any deletion. Without it, a node that is restored from a backup could take
+    // the deleted windows for ones that were never written, and would not notice that the bucket is ahead.
     auto marker = std::make_shared<const Bytes>(encode_maintained(request.pointer.k));
     stop_ = co_await put_object(context_, lease_, maintained_key(context_.path), marker, "application/json");
     if (request.mark.table.empty() && request.pointer.dropped)
       co_await remove(iceberg::version_hint_of(table_key(context_.path)));
+
+    // The parts of the owner's checkpoint stay, unless the table is dropped and the queue is deleted.
     checkpoints_before_ = request.mark.marked_k;
     const QueueContext& owner = *context_.mirroring;
     const bool unused = request.mark.table.empty() && owner.absent;
     garbage_.keep_from_checkpoint(
         std::min(checkpoints_before_ + 1, unused ? UINT64_MAX : owner.parts_from_k));
+
     const std::vector<std::string> folders = garbage_.folders();
     for (const std::string& folder : folders) co_await clear(folder);
     if (request.mark.table.empty() && !checkpoint_.empty()) co_await remove(checkpoint_);
@@ -44,7 +50,8 @@ class Sweep {
   }
 
  private:
-  // Returns the oldest snapshot to keep. Its id is 0 if the mark is not of this table in this place.
+  // Tells `garbage_` which files of the marked table to keep, and returns its oldest snapshot. The id of the
+  // result is 0 if the mark is of another table, bucket or prefix, in which case nothing may be deleted.
   Task<TableResult<iceberg::Snapshot>> keep_table(const SweepRequest& request) {
     const MaintenanceState& mark = request.mark;
     const std::string& bucket = context_.sink.unit.bucket;
@@ -53,6 +60,7 @@ class Sweep {
     iceberg::Snapshot oldest;
     if (!own.starts_with(queue_prefixes(context_.path).back()) || mark.marked_k > request.pointer.k)
       co_return oldest;
+
     if (mark.table.empty()) {
       oldest.id = mark.marked_k;
       oldest.inventory = mark.inventory;
@@ -73,6 +81,7 @@ class Sweep {
     const auto inventory = co_await read_inventory(context_, lease_, key);
     if (!proceed(inventory)) co_return;
     garbage_.keep_from_inventory(key, *inventory);
+
     std::uint64_t bytes = 0;
     for (const PageEntry& entry : inventory->pages) {
       const auto page = co_await read_file_page(context_, lease_, entry.key);
@@ -91,8 +100,8 @@ class Sweep {
     return !stop_;
   }
 
-  // Returns the key to delete now that `key` has been listed, if any. A checkpoint goes when a later one
-  // exists.
+  // Returns the key to delete now that `key` has been listed, or an empty one. That is usually `key` itself,
+  // but a checkpoint is deleted only when a later one has been listed.
   std::string select(const std::string& key) {
     const auto k = parse_checkpoint_key(context_.path, key);
     if (k && *k <= checkpoints_before_ && key > checkpoint_) return std::exchange(checkpoint_, key);
@@ -105,6 +114,7 @@ class Sweep {
       if (!proceed(JobResult<void>())) co_return false;
       for (const std::string& key : keys)
         if (std::string selected = select(key); !selected.empty()) pending_.push_back(std::move(selected));
+
       TaskGroup workers(context_.sink.executor);
       for (std::size_t i = std::min(context_.sink.node.bounds.deletes_in_flight.get(), pending_.size());
            i > 0; --i)
@@ -112,6 +122,7 @@ class Sweep {
       co_await workers.join();
       co_return !stop_;
     };
+
     const auto listed = co_await each_page(context_, lease_, folder, "", visit);
     if (listed != Listed::done && proceed(listed))
       stop_ = cannot_read(folder, "the bucket cannot be listed, so nothing is deleted");
@@ -136,7 +147,7 @@ class Sweep {
   std::uint64_t& deleted_;
   Garbage garbage_;
   std::uint64_t checkpoints_before_ = 0;
-  std::string checkpoint_;           // the newest listed
+  std::string checkpoint_;           // key of the newest checkpoint that was listed
   std::deque<std::string> pending_;  // at most one page of a listing
   std::optional<RunStop> stop_;
 };

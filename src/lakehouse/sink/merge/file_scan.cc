@@ -14,7 +14,7 @@ constexpr std::uint64_t kScanRangeBytes = 1 << 20, kScanTailBytes = 64 << 10;
 // The current pages of all columns, and the state of their decoders.
 constexpr std::uint64_t kScanPagesBytes = 1 << 20, kScanDecodersBytes = 64 << 10;
 constexpr std::uint64_t kHashEveryRecords = 16;
-constexpr std::uint64_t kScanFooterExpansion = 8;  // the least, when it is decoded
+constexpr std::uint64_t kScanFooterExpansion = 8;  // a decoded footer is at least this many times larger
 
 class JsonlCursor final : public lake::RowCursor {
  public:
@@ -94,6 +94,7 @@ Status FileScan::open(std::shared_ptr<const Bytes> tail) {
     opened_ = true;
     return {};
   }
+
   const auto footer_bytes = lake::footer_bytes(*tail);
   if (!footer_bytes) return footer_bytes.error();
   if (const std::uint64_t limit = std::min(object_.bytes, memory_bytes_max_ / kScanFooterExpansion);
@@ -106,6 +107,7 @@ Status FileScan::open(std::shared_ptr<const Bytes> tail) {
     wanted_ = s3::ByteRange{object_.bytes - *footer_bytes, *footer_bytes};
     return {};
   }
+
   if (auto fits = lake::check_footer_memory(*tail, memory_bytes_max_); !fits) return fits;
   auto groups = lake::read_row_groups(*tail, object_.bytes);
   if (!groups) return std::move(groups).error();
@@ -148,6 +150,7 @@ Status FileScan::open_next_group() {
       wanted_->bytes += groups_[i].bytes;
     return {};
   }
+
   const BytesView bytes =
       BytesView(*buffer_).substr(group.position - (buffer_end_ - buffer_->size()), group.bytes);
   auto cursor = lake::open_row_group(group, bytes, memory_bytes_max_);

@@ -12,7 +12,8 @@
 
 namespace queen::sink {
 
-// The number of some records, and a hash of all their fields that does not depend on their order.
+// Summarises a set of records: their number, and a hash of all their fields that does not depend on their
+// order.
 struct RecordDigest {
   std::uint64_t count = 0, hash = 0;
   void add(const lake::Record& record);
@@ -30,13 +31,14 @@ class FileScan {
 
   // The range that supply() must be given before the scan can continue.
   const std::optional<s3::ByteRange>& wanted() const { return wanted_; }
-  // The first call also accepts the whole object, which is shared with its upload.
+  // Gives the scan the bytes of wanted(). The first call may give the whole object instead, as a rewrite does
+  // to check an output before its upload.
   Status supply(std::shared_ptr<const Bytes> bytes);
   // Returns the next record, which is valid until the next call. Returns null at the end, or if wanted() is
   // set.
   Result<const lake::Record*> next();
 
-  // Whether the footer has been read, which the next two require.
+  // Whether the footer has been read, which has_field() and estimated_memory_bytes() require.
   bool opened() const { return opened_; }
   bool has_field(int field_id) const { return !groups_.empty() && groups_.front().has_field(field_id); }
   // The most that memory_bytes() is expected to be. Very large records exceed it.
@@ -44,7 +46,7 @@ class FileScan {
   std::uint64_t memory_bytes() const;
 
   const RecordDigest& digest() const { return digest_; }
-  // Of the object, in hex. Call it once, at the end.
+  // Returns the SHA-256 of the object, in hex. Call it once, after the last record.
   std::string finish_sha256();
 
  private:

@@ -22,6 +22,7 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
       if (!choose_current()) return Step::done;
       continue;
     }
+
     if (output.records() > 0 && output.encoded_bytes() >= limits_.output_bytes) return Step::output_full;
     lake::Record record = *std::exchange(current_.record, nullptr);
     if (decoder_ != nullptr && record.decoded.empty()) {
@@ -65,10 +66,12 @@ bool Merge::choose_current() {
     heap_.push_back(current_);
     std::ranges::push_heap(heap_, std::greater<>());
   }
+
   if (starting) {
     current_ = {.input = started_++};
     return true;
   }
+
   if (heap_.empty()) return false;
   std::ranges::pop_heap(heap_, std::greater<>());
   current_ = heap_.back();

@@ -18,7 +18,7 @@ class Merge {
  public:
   enum class Step : std::uint8_t {
     paused,
-    wants_range,  // input() does
+    wants_range,  // the scan of input() needs more bytes
     output_full,  // records remain; continue with another writer
     out_of_memory,
     done,

@@ -38,6 +38,7 @@ bool is_worth_merging(FileRun run, const MergePolicy& policy) {
 std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy) {
   const auto is_small = [&](const LiveFile& file) { return file.object.bytes < policy.target_bytes; };
   const bool must_merge = policy.settled && std::ranges::count_if(group, is_small) > kSettledSmallFilesMax;
+
   std::vector<FileRun> runs;
   for (FileRun rest = group; !rest.empty();) {
     FileRun run = mergeable_prefix(rest, policy);
@@ -48,7 +49,9 @@ std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy) {
     rest = rest.subspan(run.size());
   }
   if (!runs.empty() || !must_merge) return runs;
-  // Full files separate the small ones, and lake order forbids skipping them.
+
+  // There are too many small files, but no two are neighbours. A merge cannot skip a file without breaking
+  // the lake order, so the first two small files are merged together with the full ones between them.
   const auto first = std::ranges::find_if(group, is_small);
   const auto second = std::find_if(first + 1, group.end(), is_small);
   return {mergeable_prefix({first, second + 1}, policy)};

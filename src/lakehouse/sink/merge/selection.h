@@ -28,7 +28,7 @@ using FileRun = std::span<const LiveFile>;
 // settled group then has at most two small files, and none with old columns.
 std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy);
 
-// Returns whether rewriting `part` of such a run still makes progress.
+// Returns whether rewriting `part` of a run from choose_runs() still makes progress.
 bool needs_rewrite(FileRun part, const MergePolicy& policy);
 
 }  // namespace queen::sink

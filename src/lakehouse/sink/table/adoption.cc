@@ -22,7 +22,8 @@ Adoption::Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder
 
 Task<std::optional<RunStop>> Adoption::read_windows() {
   const std::int64_t until = context_.now_us() + kAdoptionSliceUs;
-  // A window is finished within the slice, because its manifest may be large.
+  // A window whose manifest has been read is finished even if the time is up, so that the manifest, which may
+  // be large, is not kept in memory between two slices.
   while (
       (page_ && files_.window()) ||
       (!complete() && builder_.pending_files() < iceberg::kManifestFilesMax && context_.now_us() < until)) {
@@ -53,11 +54,13 @@ Task<std::optional<RunStop>> Adoption::read_page() {
     page_ = std::move(*page);
     co_return std::nullopt;
   }
+
   if (files_.next_window() != 0) {
-    // Only this manifest could tell where the earlier ones are.
+    // The earlier windows are omitted too, because only the unreadable manifest could tell where theirs are.
     builder_.count_omitted_windows(files_.skip_windows());
   } else if (key == pointer_.inventory && !*text) {
-    // As in another bucket. Earlier manifests may exist, but their objects may have erased records.
+    // The inventory is missing, as it is after a change to another bucket. The windows that it stood for are
+    // omitted even if their manifests exist, because their objects may have erased records.
     builder_.count_omitted_windows(pointer_.maintained_k);
     files_ = LiveFiles(pointer_, pointer_.maintained_k);
   } else {
@@ -89,6 +92,7 @@ Task<std::optional<RunStop>> Adoption::add_next_file() {
     page_.reset();
     co_return std::nullopt;
   }
+
   const LiveFile& file = page_->files.back();
   tl::expected<bool, RunStop> present = false;
   if (file.parquet()) present = co_await has_objects(std::span(&file.object, 1));

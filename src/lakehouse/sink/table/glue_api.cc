@@ -24,7 +24,8 @@ std::string glue_type(std::string_view field) {
   return type == "timestamptz" ? "timestamp" : type;
 }
 
-// Engines take the schema from the metadata file. This copy is for those who browse the catalog.
+// Query engines take the schema from the metadata file. The columns in Glue are only for people who browse
+// the catalog.
 void write_glue_columns(JsonWriter& json, const Committed& pointer) {
   iceberg::TableMetadata table;
   table.fields = pointer.columns;
@@ -62,7 +63,7 @@ std::string GlueTable::encode_input(const Committed& pointer, const std::optiona
   std::string out;
   JsonWriter json(out);
   json.open('{').name("DatabaseName").text(database);
-  // Archived versions would use up the account's quota.
+  // Glue would otherwise archive the old entry at every commit, and use up the account's quota of versions.
   if (found) json.name("SkipArchive").boolean(true).name("VersionId").text(found->version);
   json.name("TableInput").open('{').name("Name").text(name).name("TableType").text("EXTERNAL_TABLE");
   json.name("Parameters").open('{').name("table_type").text("ICEBERG");

@@ -11,8 +11,8 @@
 
 namespace queen::sink {
 
-// Returns at most 255 characters of a-z 0-9 _, as Iceberg's GlueCatalog requires. Two queues can get the
-// same.
+// Returns at most 255 characters of a-z 0-9 _, as Iceberg's GlueCatalog requires. Two queues can get the same
+// name.
 std::string glue_table_name(std::string_view queue);
 
 // What GetTable has found.
@@ -28,8 +28,8 @@ struct GlueTable {
 
   // The body of GetTable and DeleteTable.
   std::string encode_name() const;
-  // The body of UpdateTable, which Glue refuses if the entry is no longer `found`; without that, of
-  // CreateTable.
+  // The body of UpdateTable, which Glue refuses if the entry has changed since it was `found`. If no entry
+  // was found, the body of CreateTable.
   std::string encode_input(const Committed& pointer, const std::optional<GlueEntry>& found) const;
   // Parses the untrusted response of GetTable. Errors: corrupt.
   Result<GlueEntry> parse_entry(std::string_view json) const;

@@ -20,6 +20,7 @@ void GluePublisher::follow(const Committed& pointer) {
     changed_ = true;
     late_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
   }
+
   const bool due = context_.now_us() >= due_us_ || (changed_ && !failing_since_us_);
   if (!due || attempts_.running() > 0) return;
   ended_.clear();
@@ -58,9 +59,12 @@ Task<Status> GluePublisher::attempt() {
     if (!parsed) co_return parsed.error();
     entry = std::move(*parsed);
   }
+
   const bool ours = entry && entry->ours;
-  // Without an entry, no reader finds the table's files through Glue.
+  // `glue_k` tells the sweep which snapshots readers of Glue may still use. Without an entry of this table,
+  // they use none.
   context_.glue_k = ours ? iceberg::snapshot_of(entry->metadata).value_or(0) : wanted_.first;
+
   const auto pointer = co_await read_pointer();
   if (!pointer) co_return pointer.error();
   Result<std::string> written;
@@ -74,6 +78,7 @@ Task<Status> GluePublisher::attempt() {
     written = co_await call(entry ? "UpdateTable" : "CreateTable", table_.encode_input(*pointer, entry));
   }
   if (!written) co_return written.error();
+
   const std::uint64_t snapshot = iceberg::snapshot_of(pointer->table).value_or(0);
   context_.glue_k = pointer->dropped ? pointer->k : snapshot;
   if (context_.row.glue) context_.row.glue->snapshot = snapshot;
@@ -110,7 +115,8 @@ void GluePublisher::finish_attempt(const Status& result, std::int64_t began_us) 
   if (result) {
     failing_since_us_.reset();
     backoff_ = {};
-    // Anyone may change the entry. That of a deleted queue is not watched, so that its task can end.
+    // The entry is checked again after an interval, because anyone may change it. That of a deleted queue is
+    // not, so that the queue's task can end.
     due_us_ = context_.absent ? INT64_MAX : now + sink.node.maintenance_interval_us;
     if (began_us < late_requests_end_us_) due_us_ = std::min(due_us_, late_requests_end_us_);
   } else {
@@ -121,6 +127,7 @@ void GluePublisher::finish_attempt(const Status& result, std::int64_t began_us) 
     if (const auto suppressed = sink.limit.allow("glue", now, kLogIntervalUs))
       context_.log.warn("glue_failed", {{"error", error}, {"suppressed", *suppressed}});
   }
+
   if (context_.row.glue) context_.row.glue->error = std::move(error);
   context_.publish();
 }

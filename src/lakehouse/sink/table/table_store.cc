@@ -42,6 +42,7 @@ Task<TableResult<Bytes>> TableStore::download(std::string location) {
   // Locations come from the bucket, and must not lead to the table of another queue or tenant.
   if (!is_table_file_key(context_.path, *key))
     co_return table_damaged(location, "it is not a file of this queue's table");
+
   auto content = co_await get_object(context_, lease_, *key, iceberg::kFileBytesMax);
   if (!content) co_return table_stopped(std::move(content.error()));
   if (!*content) co_return table_damaged(location, "no such key");
@@ -64,6 +65,7 @@ Task<TableResult<StoredTable>> TableStore::load(std::string location, Listed lis
   auto metadata = iceberg::parse_table_metadata(
       *json, std::min(iceberg::kFileBytesMax, download_bytes_max(context_.sink.unit, context_.sink.node)));
   if (!metadata) co_return table_damaged(location, metadata.error().what);
+
   const std::string list_location =
       (listed == Listed::oldest ? metadata->snapshots.front() : metadata->snapshots.back()).manifest_list;
   const auto list = co_await download(list_location);
@@ -109,6 +111,7 @@ Task<TableResult<void>> TableStore::apply_changes(iceberg::SnapshotBuilder& buil
   }
   const auto done = co_await remove_files(builder, std::move(removed));
   if (!done) co_return done;
+
   for (const std::string& key : root->added) {
     const auto page = co_await read_part(key, parse_page);
     if (!page) co_return tl::unexpected(page.error());
@@ -128,6 +131,7 @@ Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& build
     min_ts = std::min(min_ts, file.min_ts);
     max_ts = std::max(max_ts, file.max_ts);
   }
+
   for (std::size_t index = builder.manifests().size(); index-- > 0 && !locations.empty();) {
     const iceberg::ManifestFile manifest = builder.manifests()[index];
     if (manifest.partition_max < iceberg::partition_of(manifest.partitioning, min_ts) ||
@@ -139,6 +143,7 @@ Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& build
     const auto remove = [&] { return builder.remove_files(index, *content, locations); };
     const Status removed = co_await on_builder(context_.sink, remove);
     if (!removed) co_return table_failed(removed.error());
+
     if (builder.pending_files() < 2 * iceberg::kManifestFilesMax) continue;
     const auto written = co_await write_manifests(builder);
     if (!written) co_return written;
@@ -148,7 +153,8 @@ Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& build
 }
 
 Task<TableResult<void>> TableStore::write_manifests(iceberg::SnapshotBuilder& builder) {
-  // A merge takes memory outside the budget, as an object does.
+  // Combining Iceberg manifests takes memory outside the budget, as building an object does, so it needs a
+  // slot.
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   while (builder.pending_files() > 0) {
     std::vector<Bytes> inputs;
@@ -174,6 +180,7 @@ Task<TableResult<StoredTable>> TableStore::write_snapshot(iceberg::SnapshotBuild
   const auto finish = [&builder, kind] { return std::move(builder).finish(kind); };
   auto finished = co_await on_builder(context_.sink, finish);
   if (!finished) co_return table_failed(finished.error());
+
   StoredTable stored{std::move(finished->table), finished->metadata.location};
   written = co_await upload(std::move(finished->manifest_list), kAvroContentType);
   if (written) written = co_await upload(std::move(finished->metadata), metadata_content_type(kind));
@@ -193,6 +200,7 @@ Task<TableResult<StoredTable>> TableStore::write_moved(iceberg::Table table, std
     auto copied = co_await upload(std::move(copy), kAvroContentType);
     if (!copied) co_return tl::unexpected(std::move(copied.error()));
   }
+
   iceberg::Snapshot& current = table.metadata.snapshots.back();
   const auto encode_list = [&] {
     return iceberg::encode_manifest_list(table.metadata, current, table.manifests);
@@ -201,6 +209,7 @@ Task<TableResult<StoredTable>> TableStore::write_moved(iceberg::Table table, std
   if (!content) co_return table_failed(content.error());
   iceberg::File list = iceberg::make_file(location, current.id, manifest_list, *std::move(content));
   current.manifest_list = list.location;
+
   const iceberg::FileKind kind = metadata_kind(context_.sink);
   iceberg::File file = iceberg::make_file(location, current.id, kind, iceberg::encode(table.metadata));
   StoredTable stored{std::move(table), file.location};
@@ -217,6 +226,7 @@ Task<bool> TableStore::write_hint(std::string location) {
   auto body = std::make_shared<const Bytes>(std::move(hint.content));
   s3::PutOptions options;
   options.content_type = "text/plain";
+
   const auto put = co_await context_.sink.store.put(key, std::move(body), std::move(options));
   if (!put.ok() && !lease_.lost())
     context_.record_error("put_failed", format_error("put " + key, *put.error));

@@ -37,14 +37,16 @@ class TableStore {
   Task<TableResult<StoredTable>> load(std::string location, Listed listed = Listed::current);
   // A manifest's data files, without their SHA-256.
   Task<TableResult<std::vector<ManifestObject>>> objects_in(iceberg::ManifestFile manifest);
-  // Removes and adds the files that the maintenance window of this inventory did.
+  // Applies a maintenance window to `builder`: removes and adds the files that its `inventory` lists as
+  // changed.
   Task<TableResult<void>> apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory);
   // Uploads manifests until the builder has no pending file.
   Task<TableResult<void>> write_manifests(iceberg::SnapshotBuilder& builder);
   // Uploads the rest of the snapshot, the metadata file last.
   Task<TableResult<StoredTable>> write_snapshot(iceberg::SnapshotBuilder& builder);
-  // Uploads the table's metadata again below `location`, with copies of the current snapshot's manifests. The
-  // table at the old location may have gone on without this one, and its `lake gc` then deletes them.
+  // Uploads the table's metadata again below `location`, with copies of the current snapshot's manifests.
+  // They are copied because another broker may have continued the table at the old location, and `queenctl
+  // lake gc` would then delete them there.
   Task<TableResult<StoredTable>> write_moved(iceberg::Table table, std::string location);
   // Makes one attempt to point the version hint at this metadata file. Returns whether it succeeded.
   Task<bool> write_hint(std::string location);

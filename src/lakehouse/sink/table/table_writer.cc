@@ -18,7 +18,8 @@ const char* snapshot_operation(Operation operation) {
   return operation == Operation::expire || operation == Operation::repair ? "delete" : "replace";
 }
 
-// Very short windows must not make every commit large, nor the metadata too large for the catalog to read.
+// The most snapshots that a table keeps. With very short windows, their age alone would make every commit
+// large, and the metadata too large for the catalog to read.
 std::size_t snapshots_max(const SinkContext& sink) {
   constexpr std::uint64_t kPerDay = 1000, kDownloadBytesEach = 16 << 10;
   const std::uint64_t wanted = kPerDay * static_cast<std::uint64_t>(std::max(sink.unit.snapshot_days, 1));
@@ -40,7 +41,8 @@ bool TableWriter::is_under_other_prefix() const {
   return !stored_->location.empty() && !stored_->location.starts_with(table_location() + "/metadata/");
 }
 
-// The UUID is in every file, so a new table never reuses the key of a file that may be being deleted.
+// Every file of a table contains its UUID and is named by its hash. So a new table never reuses the key of an
+// old table's file, which a sweep may be about to delete.
 void TableWriter::start_new_table() {
   adoption_.reset();
   context_.row.missing_files.clear();
@@ -49,7 +51,8 @@ void TableWriter::start_new_table() {
       make_uuid_v7(context_.sink.executor.clock().wall_us(), context_.sink.random).str();
 }
 
-// In an older copy of the lake the table only seems damaged, and a new one would omit committed windows.
+// Replaces a damaged table with an empty one, unless the bucket is behind. In an older copy of the lake the
+// table only seems damaged, and a new table would omit committed windows.
 Task<std::optional<RunStop>> TableWriter::discard_damaged(const Committed& pointer, const TableError& error) {
   auto stop = co_await check_bucket_not_behind(context_, lease_, pointer);
   if (stop) co_return stop;
@@ -65,9 +68,12 @@ void TableWriter::set_table(StoredTable stored) {
                           fmt::format("the table omits {} of the committed windows: they are JSONL, or could "
                                       "not be found in the bucket",
                                       omitted));
+
   stored_ = std::move(stored);
   hint_due_us_ = INT64_MIN;
-  // A late request of this owner can put back an older hint too, whose metadata the sweep would delete.
+  // A late PUT of this owner, like one of its predecessor, can put back an older version hint. With
+  // maintenance the sweep would delete the metadata that this hint names, so publish() writes each hint a
+  // second time.
   if (context_.sink.unit.maintenance)
     earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
 }
@@ -82,8 +88,10 @@ iceberg::SnapshotBuilder TableWriter::begin_snapshot(std::uint64_t k, std::int64
                                    .inventory = std::move(inventory),
                                    .snapshot_age_us = snapshot_age_us(context_.sink),
                                    .snapshots_max = snapshots_max(context_.sink)};
-  // A minimum would keep the removed files of a quiet queue for ever.
+  // With maintenance, snapshots are kept by age alone. A minimum number would keep the removed files of a
+  // quiet queue for ever.
   if (context_.sink.unit.maintenance) options.snapshots_min = 1;
+  // Earlier snapshots still have the erased records, so none is kept.
   if (operation == Operation::erase) options.snapshots_min = options.snapshots_max = 1;
   return {stored_->table, std::move(options)};
 }
@@ -91,6 +99,7 @@ iceberg::SnapshotBuilder TableWriter::begin_snapshot(std::uint64_t k, std::int64
 Task<TableResult<void>> TableWriter::load(const Committed& pointer) {
   if (!stored_ && pointer.table.empty()) start_new_table();
   if (stored_) co_return TableResult<void>();
+
   auto loaded = co_await store_.load(pointer.table);
   if (loaded && loaded->table.snapshot_id() > pointer.k)
     loaded =
@@ -98,6 +107,7 @@ Task<TableResult<void>> TableWriter::load(const Committed& pointer) {
   if (loaded && loaded->table.metadata.snapshots.back().inventory != pointer.inventory)
     loaded =
         tl::unexpected(TableError{{QueueState::failed, pointer.table + " lacks a maintenance window"}, true});
+
   if (!loaded && !loaded.error().damaged) co_return tl::unexpected(std::move(loaded.error()));
   if (loaded) {
     set_table(std::move(*loaded));
@@ -112,10 +122,12 @@ Task<tl::expected<std::string, RunStop>> TableWriter::append(const Committed& po
                                                              const Manifest& window) {
   auto loaded = co_await load(pointer);
   if (!loaded) co_return tl::unexpected(std::move(loaded.error().stop));
+
   const bool maintenance = window.operation != Operation::append;
   if (window.operation == Operation::drop || (maintenance && stored_->table.snapshot_id() != pointer.k))
     start_new_table();
   if (stored_->table.snapshot_id() != pointer.k) co_return stored_->location;
+
   const std::int64_t end_us = maintenance ? window.committed_at_us : window.bounds.t_end;
   iceberg::SnapshotBuilder builder = begin_snapshot(
       window.bounds.k, end_us, maintenance ? window.inventory : pointer.inventory, window.operation);
@@ -126,6 +138,7 @@ Task<tl::expected<std::string, RunStop>> TableWriter::append(const Committed& po
     if (!applied) written = tl::unexpected(std::move(applied.error()));
   }
   if (written) written = co_await store_.write_snapshot(builder);
+
   if (!written && !written.error().damaged) co_return tl::unexpected(std::move(written.error().stop));
   if (written) {
     set_table(std::move(*written));
@@ -144,7 +157,8 @@ Task<TableResult<void>> TableWriter::move_to_prefix() {
   co_return TableResult<void>();
 }
 
-// Windows that are committed meanwhile are left to another, shorter adoption.
+// Does one slice of adding the windows that the table lacks. Windows that are committed during an adoption
+// are left to another, shorter one.
 Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   const std::uint64_t table_k = stored_->table.snapshot_id();
   if (table_k == pointer.k || pointer.dropped || context_.interrupt.any()) co_return TableResult<void>();
@@ -153,6 +167,7 @@ Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
     adoption_.emplace(context_, lease_, begin_snapshot(pointer.k, pointer.t_end, pointer.inventory), pointer,
                       table_k);
   }
+
   // Waiting for a permit would hold up the mirroring of this queue.
   if (!context_.sink.adoptions.available()) {
     co_await context_.interrupt.pause(kAdoptionWaitUs);
@@ -161,10 +176,13 @@ Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   const AsyncSemaphore::Permit permit = co_await context_.sink.adoptions.acquire();
   auto stop = co_await adoption_->read_windows();
   if (stop) co_return tl::unexpected(TableError{std::move(*stop)});
-  // Even if more follow, so that a queue holds no list of files between its steps.
+
+  // The files are written to Iceberg manifests even if more will follow, so that a queue holds no list of
+  // files in memory between its steps.
   auto flushed = co_await store_.write_manifests(adoption_->builder());
   if (!flushed) adoption_.reset();
   if (!flushed || !adoption_->complete()) co_return flushed;
+
   auto written = co_await store_.write_snapshot(adoption_->builder());
   adoption_.reset();
   if (!written) co_return tl::unexpected(std::move(written.error()));
@@ -177,6 +195,7 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
   auto done = co_await load(pointer);
   if (done) done = co_await move_to_prefix();
   if (done) done = co_await adopt(pointer);
+
   error_.clear();
   if (!done) {
     TableError& error = done.error();
@@ -186,7 +205,9 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
     }
     if (error.stop.state == QueueState::fenced || error.stop.continuable)
       co_return tl::unexpected(std::move(error.stop));
-    // An interrupt has no message. The run goes on, because it may have a window to commit.
+
+    // No other stop ends the run, which may have a window to commit. That includes an interrupt, whose `why`
+    // is empty.
     error_ = error.stop.why;
     if (!error_.empty()) context_.log.error("table_behind", {{"reason", error_}, {"retry_ms", 60000}});
     retry_at_us_ = context_.now_us() + kCatchUpRetryUs;
@@ -199,26 +220,34 @@ Task<void> TableWriter::publish() {
   if (stored_ && stored_->table.snapshot_id() > 0) {
     const iceberg::TableMetadata& metadata = stored_->table.metadata;
     const iceberg::Snapshot& current = metadata.snapshots.back();
-    status = {stored_->location,
-              current.id,
-              metadata.windows_omitted,
-              error_,
-              current.total.records,
-              current.total.files,
-              current.total.bytes,
-              metadata.snapshots.size(),
-              metadata.snapshots.front().timestamp_ms * 1000};
-    status.snapshots_capped = status.snapshots >= snapshots_max(context_.sink);
+    status = {.metadata = stored_->location,
+              .snapshot = current.id,
+              .windows_omitted = metadata.windows_omitted,
+              .error = error_,
+              .rows = current.total.records,
+              .files = current.total.files,
+              .bytes = current.total.bytes,
+              .snapshots = metadata.snapshots.size(),
+              .oldest_snapshot_us = metadata.snapshots.front().timestamp_ms * 1000,
+              .snapshots_capped = metadata.snapshots.size() >= snapshots_max(context_.sink)};
   }
   context_.row.table = status;
-  // The lake under an earlier prefix may have newer snapshots, if the data directory is from a backup.
+
+  // No hint is written under an earlier prefix. If the data directory is from a backup, the table there may
+  // have newer snapshots than this one.
   if (status.metadata.empty() || is_under_other_prefix() || context_.now_us() < hint_due_us_) co_return;
   context_.publish();
-  // A late request of the previous owner can put back an older hint, so it is written again afterwards.
+
+  // A late PUT of the previous owner can put back an older hint. So the hint is written again once such
+  // requests have ended.
   const bool final = context_.now_us() >= earlier_requests_end_us_;
   const bool written = co_await store_.write_hint(status.metadata);
   context_.hinted_table = written ? status.metadata : "";
-  hint_due_us_ = !written ? context_.now_us() + kHintRetryUs : final ? INT64_MAX : earlier_requests_end_us_;
+  if (written) {
+    hint_due_us_ = final ? INT64_MAX : earlier_requests_end_us_;
+  } else {
+    hint_due_us_ = context_.now_us() + kHintRetryUs;
+  }
 }
 
 }  // namespace queen::sink

@@ -1,5 +1,23 @@
-// Keeps a queue's Iceberg table in step with its committed windows (docs/formats/iceberg.md). It only uploads
-// files; they become part of the table when the caller stores their location in the commit pointer.
+// Keeps a queue's Iceberg table in step with its committed windows.
+//
+// A window and its snapshot must become visible together. If the table had a commit of its own, a crash
+// between the two could leave it without a committed window, or with the same window twice after a redo. So
+// the table has none. This class only uploads files, and they become the table when the caller stores the
+// location of the metadata file in the commit pointer, in the fenced write that commits the window:
+//
+//   commit pointer (KV) -> metadata file -> manifest list -> Iceberg manifests -> the windows' data objects
+//
+// Each of these table files is named by the hash of its content, so no attempt can overwrite that of another.
+// A crash or a former owner leaves only files that nothing refers to. The one file that is overwritten is the
+// version hint, for readers without a catalog. It is written after the commit, so it may name an old snapshot
+// but never an uncommitted one.
+//
+// The id of a snapshot is the number of the last window that it has. The table is *behind* if that is below
+// the pointer's, because it was turned on late or has been replaced. Windows then commit without a snapshot,
+// and catch_up() adds them later, from their manifests (adoption.h). Since the table can be derived from the
+// windows in this way, a damaged one is replaced by an empty one, and never stops mirroring.
+//
+// See docs/formats/iceberg.md.
 #pragma once
 
 #include <cstdint>
