@@ -56,12 +56,14 @@ CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& 
                                      const std::string& queue, const std::vector<FetchRequest>& requests) {
   std::uint64_t requested = 0, fetched_bytes = 0;
   for (const FetchRequest& request : requests) requested += request.bytes_max;
+
   FetchResponse out;
   for (const FetchRequest& request : requests) {
     if (fetched_bytes > requested) {
       out.entries.emplace_back().deferred = true;
       continue;
     }
+
     const query::FetchEntry entry{.queue = queue,
                                   .partition = request.partition,
                                   .offset = request.offset,
@@ -86,6 +88,7 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
       {{.queue = queue, .since_us = request.since_us, .after = request.after, .limit = request.limit}}};
   broker::ChangedResponse response = broker.queries().changed(tenant, entries);
   broker::ChangedEntryResponse& entry = response.entries[0];
+
   ChangedPage page;
   page.error = std::move(entry.error);
   page.safe_time = response.safe_time_us;
@@ -97,6 +100,7 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
                                .log_start = partition.log_start,
                                .last_write_at = partition.last_write_at,
                                .created_at = partition.created_at});
+
   if (request.with_queue_created_at && page.error.empty())
     page.queue_created_at = queue_created_at(broker, tenant, queue);
   const bool ends_pass = !page.next && page.error != kErrorBadCursor;
@@ -110,7 +114,8 @@ Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Co
   const auto failure = broker::failure_of(result);
   if (!failure) co_return std::get<machine::KvOutcome>(std::move(result->body));
   CallError error = call_error_of(*failure);
-  // A halted replica never writes again, and cannot be reopened while its sinks keep trying.
+  // A replica that has halted never writes again, so the call is not retried. The replica cannot be reopened
+  // until its sinks have stopped trying.
   if (broker.draining() && broker.cluster() != nullptr &&
       broker.cluster()->replication().status().role == replica::Role::stopped)
     error.retriable = false;
@@ -123,7 +128,7 @@ Task<CallOutcome<machine::Nothing>> run_erasure(broker::Broker& broker, machine:
   const auto failure = broker::failure_of(result);
   if (!failure) co_return machine::Nothing();
   CallError error = call_error_of(*failure);
-  error.retriable = error.status != 400;  // a quota may be raised
+  error.retriable = error.status != 400;  // even a full quota is retried, because it may be raised
   co_return tl::unexpected(std::move(error));
 }
 
@@ -177,7 +182,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return old ? std::optional(old->error) : std::nullopt;
   }
 
-  // Both came with the same data version.
+  // Compressed table metadata and decoded values were introduced by the same data version.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {

@@ -10,6 +10,7 @@ namespace {
 
 constexpr std::uint32_t kPage = 1000;
 
+// The stored row calls a workspace a "cluster", as the control plane's routes do.
 struct SinkRowDocument {
   static constexpr bool kAllRequired = true, kSnakeCase = true;
   std::string cluster_id, broker_tenant;
@@ -35,6 +36,7 @@ class KvControlPlane final : public ControlPlanePort {
     op.limit = kPage;
     auto response = co_await calls_.kv_one(std::move(op));
     if (!response) co_return tl::unexpected(response.error());
+
     SinkRowPage out;
     for (machine::KvFound& row : response->rows) {
       const std::string workspace_id = row.key.substr(kSinkRowPrefix.size());
@@ -63,18 +65,23 @@ Result<StoredSink> parse_sink_row(std::string_view json) {
     return Error{Errc::corrupt, "the sink row has no field config that is an object"};
   if (in->broker_tenant.empty() || in->cluster_id.empty())
     return Error{Errc::corrupt, "the sink row names no cluster or no tenant"};
-  return StoredSink{in->cluster_id,
-                    in->broker_tenant,
-                    in->enabled,
-                    simdjson::minify(config),
-                    in->secret_key_sealed,
-                    in->updated_at_us,
-                    in->registry_password_sealed.value_or("")};
+
+  return StoredSink{.workspace_id = in->cluster_id,
+                    .tenant = in->broker_tenant,
+                    .enabled = in->enabled,
+                    .config = simdjson::minify(config),
+                    .encrypted_secret_key = in->secret_key_sealed,
+                    .updated_at_us = in->updated_at_us,
+                    .encrypted_registry_password = in->registry_password_sealed.value_or("")};
 }
 
 std::string encode_sink_row(const StoredSink& sink) {
-  SinkRowDocument out{sink.workspace_id,         sink.tenant,       sink.enabled, wire::raw(sink.config),
-                      sink.encrypted_secret_key, sink.updated_at_us};
+  SinkRowDocument out{.cluster_id = sink.workspace_id,
+                      .broker_tenant = sink.tenant,
+                      .enabled = sink.enabled,
+                      .config = wire::raw(sink.config),
+                      .secret_key_sealed = sink.encrypted_secret_key,
+                      .updated_at_us = sink.updated_at_us};
   if (!sink.encrypted_registry_password.empty())
     out.registry_password_sealed = sink.encrypted_registry_password;
   return wire::to_json(out);

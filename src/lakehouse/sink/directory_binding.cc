@@ -12,7 +12,8 @@
 namespace queen::sink {
 namespace {
 
-// A KV row, so that a backup has it together with the commit pointers.
+// The id and the path of the sink's lake directory. They are in a KV row, so that a backup has them together
+// with the commit pointers.
 struct DirectoryDocument {
   static constexpr bool kAllRequired = true;
   std::string id, path;
@@ -39,6 +40,7 @@ Status bind_directory(const UnitSettings& unit, std::string_view tenant, const q
   if (!text && text.error().code != Errc::not_found) return text.error();
   DirectoryDocument here{text ? to_valid_utf8(text->substr(0, text->find('\n'))) : "",
                          to_valid_utf8(unit.bucket)};
+
   if (const auto row = machine::sink_row(*state.rows().read(), tenant, key)) {
     const auto bound = wire::from_json<DirectoryDocument>(row->value, key);
     if (!bound) return bound.error();
@@ -51,7 +53,8 @@ Status bind_directory(const UnitSettings& unit, std::string_view tenant, const q
                                "to a new name; see docs/guides/lake-directory.md",
                                here.path, bound->path, bound->id)};
   } else if (here.id.empty()) {
-    // The file comes first: after a crash between the two writes, the next start adopts it.
+    // The id file is written before the KV row, so that after a crash between the two, the next start adopts
+    // it.
     here.id = fmt::format("{:016x}", random.next());
     if (Status done = disk::replace_file(disk, id_path, here.id + "\n"); !done) return done;
   }

@@ -20,17 +20,20 @@ class ScanStep {
 
   Task<Result<query::LakeStep>> run() {
     view_.read_ahead = true;
-    // Any number of outputs of merges may share the position's time.
+    // The outputs of a merge share their times, so any number of files may have the position's time. All of
+    // those are listed, and enough later ones to fill the step.
     auto files = co_await view_.files(view_.live({at_.ts_us, at_.ts_us}));
     if (files)
       files = co_await view_.files(view_.live({at_.ts_us}), files->size() + view_.bounds().scan_groups);
     if (!files) co_return files.error();
+
     auto file = std::ranges::find(*files, at_.file, [](const FileRef& one) { return one->object.key; });
     if (file == files->end()) file = files->begin();
     for (; file != files->end() && !full(); ++file) {
       const Status added = co_await add(**file);
       if (!added) co_return added.error();
     }
+
     query::LakeStep out{{}, at_};
     for (auto& entry : runs_) out.runs.push_back(std::move(entry.second));
     co_return out;
@@ -75,7 +78,8 @@ class ScanStep {
   std::uint64_t bytes_ = 0;
 };
 
-// Raises `times.from` as `visit` asks.
+// Calls `visit` with the file's messages within `times`, last row group first. Raises `times.from` to each
+// time that `visit` returns.
 Task<Status> visit_file(LakeView& view, const LiveFile& file, TimeSpan& times,
                         const query::LakeReader::Visit& visit) {
   const auto layout = co_await view.layout(file);
@@ -154,6 +158,7 @@ class BucketReader final : public query::LakeReader {
     times = (*view)->live(times);
     const auto files = co_await (*view)->files(times);
     if (!files) co_return failure(source, what, files.error());
+
     for (auto file = files->rbegin(); file != files->rend(); ++file) {
       if ((*file)->max_ts < times.from) continue;
       const Status visited = co_await visit_file(**view, **file, times, visit);
@@ -201,6 +206,8 @@ class BucketReader final : public query::LakeReader {
     const auto found = sinks_.lake(source.tenant);
     if (!found || found->settings().sink != source.sink)
       co_return Error{Errc::unavailable, fmt::format("this node does not run the sink {}", source.sink)};
+
+    // The tenant's cached values are dropped if its sink has new settings or its replica was reopened.
     const auto known = cache_.tenants.find(source.tenant);
     if (known == cache_.tenants.end() || known->second->lake.lock() != found ||
         known->second->replica.expired()) {
@@ -213,6 +220,7 @@ class BucketReader final : public query::LakeReader {
                                                           {executor, kRequestsPerTenant},
                                                           {executor, 1}});
     }
+
     const std::shared_ptr<TenantReads> tenant = cache_.tenants[source.tenant];
     const std::int64_t late_us = executor.clock().mono_us() + kTurnWaitUs;
     const bool waits = !tenant->calls.available();
@@ -222,6 +230,7 @@ class BucketReader final : public query::LakeReader {
       co_return Error{Errc::unavailable,
                       fmt::format("the tenant has had {} other reads in progress for {} s; retry",
                                   kCallsPerTenant, kTurnWaitUs / kSecondUs)};
+
     auto view = std::make_unique<LakeView>(cache_, tenant, std::move(call));
     const Status opened = co_await view->open(source.queue, source.pointer);
     if (!opened) co_return opened.error();

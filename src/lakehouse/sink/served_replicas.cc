@@ -6,8 +6,9 @@
 namespace queen::sink {
 namespace {
 
-// A node without a membership may be a founder, whose sink must register before any client writes. One that
-// joins instead can write nothing until it is reopened with a snapshot.
+// A node that knows no membership yet runs its sinks. It may be a founder, whose sink must register before
+// any client writes. If it is joining instead, it can write nothing until its replica is reopened with a
+// snapshot.
 Duty duty_in(broker::Broker& broker) {
   if (broker.cluster() == nullptr) return Duty::run;
   const replica::ClusterStatus status = broker.cluster()->replication().status();
@@ -21,7 +22,8 @@ struct ServedReplicas::Served final : broker::Attachment {
   Served(ServedReplicas& of, std::size_t number, broker::Broker& open, SinkManager& manager)
       : owner(of), group(number), replica(open), sinks(manager) {}
 
-  // The broker's code continues on the reader's executor after a read has let go of the replica.
+  // `done` is posted to the reader's executor. After a read has let go of the replica, the broker's code
+  // continues in the same task there, and must finish before the replica closes.
   void release(UniqueFunction<void()> done) override {
     const auto alive = owner.served_.find(group);
     owner.served_.withdraw(group, [&reader = owner.parts_.reader_executor, then = std::move(done)]() mutable {
@@ -45,7 +47,7 @@ Duty ServedReplicas::duty(const std::string& tenant) const {
 std::unique_ptr<BrokerPort> ServedReplicas::port(const std::string& tenant) const {
   const auto served = served_.of_tenant(tenant);
   if (!served) return nullptr;
-  // A fetch that has timed out may outlive its port.
+  // A fetch that has timed out may outlive its port, so each fetch keeps the replica open by itself.
   const auto fetch_threads = [this, served](UniqueFunction<void()> fetch) {
     parts_.fetch_threads([served, run = std::move(fetch)]() mutable { run(); });
   };

@@ -151,6 +151,7 @@ Task<void> TenantSinks::reconcile() {
     if (!definitions->provisional) loaded_ = true;
     co_return;
   }
+
   const std::string why = format_error("read tenant sinks", definitions.error());
   set_error(why);
   if (const auto suppressed = limit_.allow("rows", parts_.executor.clock().mono_us(), kWarnEveryUs))
@@ -180,11 +181,14 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
                 {{"key", row.key}, {"error", sink.error().what}, {"suppressed", *suppressed}});
     return;
   }
+
   const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == broker::kProxyTenant;
   if (reserved || !sink->enabled || !may_run(row.workspace_status)) return;
   const std::string tenant = sink->tenant;
-  // `updated_at_us` is the wall clock of the node that received the definition, which may be ahead.
+  // `updated_at_us` is the wall clock of the node that received the definition. That clock may be ahead of
+  // log time, so the time of the row limits it.
   const std::int64_t defined_at_us = std::min(sink->updated_at_us, row.stored_at_us);
+
   // A tenant has at most one sink. If several workspaces define one, the lowest workspace id wins.
   const auto [existing, fresh] =
       desired.try_emplace(tenant, DesiredSink{.sink = std::move(*sink),
@@ -211,6 +215,7 @@ void TenantSinks::apply(DesiredSinks desired) {
     }
     if (!same && slot.unit) slot.unit->stop();
   }
+
   for (auto& [tenant, fresh] : desired) {
     {
       const MutexLock lock(mutex_);
@@ -234,6 +239,7 @@ Task<void> TenantSinks::supervise(std::string tenant) {
     co_await slot.unit->run();
   }
   if (interrupt_.stopping()) co_return;  // it stays in the status as stopped
+
   std::unique_ptr<SinkSupervisor> last;
   {
     const MutexLock lock(mutex_);
@@ -257,6 +263,7 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
     return Error{
         Errc::invalid,
         "QUEEN_ENCRYPTION_KEY is not set on this node; it is needed to decrypt the sink's secret key"};
+
   auto secret =
       parts_.cipher->decrypt({crypto::Purpose::sink_secret, sink.tenant}, sink.encrypted_secret_key);
   std::optional<Bytes> password = Bytes();
@@ -266,7 +273,9 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
   if (!secret || !password)
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
-  register_transient_secret(*secret);  // here too, because an invalid document never reaches the S3 client
+
+  // The S3 client registers the secret too, but a sink with an invalid document never creates a client.
+  register_transient_secret(*secret);
   if (!password->empty()) register_transient_secret(*password);
   auto settings = read_tenant_document({.tenant = sink.tenant,
                                         .config = sink.config,
@@ -294,8 +303,9 @@ class Manager final : public SinkManager {
       UnitOwner owner{.tenant = std::string(kDefaultTenant),
                       .source = "env",
                       .workspace = "",
-                      .registration = {executor.clock().wall_us(), executor.clock().mono_us(),
-                                       std::move(parts_.on_registered)}};
+                      .registration = {.enabled_at_us = executor.clock().wall_us(),
+                                       .started_mono_us = executor.clock().mono_us(),
+                                       .on_attempted = std::move(parts_.on_registered)}};
       environment_ = std::make_unique<SinkSupervisor>(parts_, std::move(owner), *settings_.environment);
     }
     if (parts_.control_plane != nullptr) tenants_ = std::make_unique<TenantSinks>(parts_);

@@ -38,6 +38,7 @@ void read_queues(Reader& in, const QueueList& list, UnitSettings& unit) {
   if (!list && !unit.all_queues) in.require(setting);
   unit.all_queues = !list && setting.value == "*";
   if (unit.all_queues) return;
+
   for (const std::string& item : list.value_or(config::list_items(setting.value))) {
     const std::string name = trim(item);
     if (name == "*" && list) in.fail("queues is a list that holds *, which must stand alone as a string");
@@ -64,6 +65,7 @@ void parse_endpoint(Reader& in, const Setting& setting, std::string_view path_re
   const std::string scheme = lower_ascii(authority.substr(0, authority.find("://") + 3));
   if (scheme != "http://" && scheme != "https://")
     return in.reject(setting, "has no scheme: write http:// or https:// before the host");
+
   authority.remove_prefix(scheme.size());
   if (authority.ends_with('/')) authority.remove_suffix(1);
   if (authority.find_first_of("/?#") != authority.npos) in.reject(setting, "carries a path: {}", path_remedy);
@@ -118,6 +120,7 @@ void read_prefix(Reader& in, UnitSettings& unit) {
   const std::string label = in.label(setting.name);
   const std::string_view prefix = without_outer_slashes(setting.value);
   if (prefix.empty()) in.reject(setting, "is empty: name at least one path segment");
+
   // The rest of a key has up to 473 of S3's 1,024 bytes. Stores that map keys to files limit each segment.
   constexpr std::size_t kPrefixBytesMax = 512, kSegmentBytesMax = 255;
   if (prefix.size() > kPrefixBytesMax)
@@ -129,6 +132,7 @@ void read_prefix(Reader& in, UnitSettings& unit) {
     if (segment.size() > kSegmentBytesMax)
       in.fail("{} has a segment of {} bytes: use at most {}", label, segment.size(), kSegmentBytesMax);
   }
+
   if (unit.is_directory() && prefix.starts_with('.'))
     in.reject(setting, "must not start with a dot in a directory");
   unit.prefix = prefix;
@@ -136,7 +140,7 @@ void read_prefix(Reader& in, UnitSettings& unit) {
 
 constexpr std::string_view kLakeScheme = "s3://";
 
-// Any scheme counts, so that gs://bucket is refused and does not become a directory.
+// A value with any scheme counts as a URL, so that gs://bucket is refused and does not become a directory.
 bool is_lake_url(const Setting& setting) {
   return setting.value.find("://") != std::string::npos;
 }
@@ -149,7 +153,8 @@ std::string resolve_lake_directory(Reader& in, const Setting& setting) {
   if (error) in.reject(setting, "cannot be resolved: {}", error.message());
   if (path.ends_with('/')) path.pop_back();
   if (path.empty()) in.reject(setting, "is the root directory: choose an empty one");
-  // The path becomes part of each location in a table.
+
+  // The path becomes part of every file location in a table, so it may have only what readers accept there.
   if (path.size() > kPathBytesMax || path.find_first_of("?#*[\\") != path.npos || !is_utf8(path) ||
       std::ranges::any_of(path, [](unsigned char c) { return c < ' '; }))
     in.reject(setting,
@@ -174,8 +179,8 @@ void parse_lake_url(Reader& in, const Setting& setting, UnitSettings& unit) {
   if (!prefix.empty()) unit.prefix = prefix;
 }
 
-// Completes the defaults for a bucket as the AWS tools would. QUEEN_S3_* settings that are given take the
-// place of what those find, so that the defaults that follow from them agree with them.
+// Completes the defaults for a bucket as the AWS tools would. A QUEEN_S3_* setting that is given replaces the
+// value that those tools find, so that the defaults which are derived from it agree with it.
 void add_aws_defaults(Reader& in, UnitSettings& unit) {
   const s3::AwsDefaults aws = s3::aws_defaults();
   unit.region = in.other("QUEEN_S3_REGION");
@@ -201,10 +206,11 @@ void add_aws_defaults(Reader& in, UnitSettings& unit) {
         "AWS_ENDPOINT_URL for a store other than AWS",
         unit.bucket);
   unit.endpoint = s3::aws_endpoint(unit.region);
-  unit.path_style = unit.bucket.find('.') != std::string::npos;  // AWS's certificate covers one label
+  unit.path_style = unit.bucket.find('.') != std::string::npos;  // AWS's certificate fails for a dotted name
 }
 
-// Returns the defaults of the sink. A tenant's document is never read with this.
+// Returns the defaults that QUEEN_LAKE_DIR sets for the default tenant's sink. They never apply to the
+// document of a tenant's sink.
 UnitSettings read_lake_defaults(Reader& in) {
   const Setting& setting =
       in.text("QUEEN_LAKE_DIR",
@@ -246,7 +252,8 @@ void check_lake_url(Reader& in, const UnitSettings& of_url, const UnitSettings& 
   if (url_has_prefix && unit.prefix != of_url.prefix) contradict(in["QUEEN_S3_PREFIX"]);
 }
 
-// Calls `kRead`, whose settings are errors for a directory.
+// Reads the settings of `kRead` if the lake is in a bucket. If it is in a directory, giving any of them is an
+// error.
 template <void (*kRead)(Reader&, UnitSettings&)>
 void unless_directory(Reader& in, UnitSettings& unit) {
   UnitSettings unused;
@@ -296,6 +303,7 @@ void read_format(Reader& in, UnitSettings& unit) {
   in.choice(unit.kind.format, "QUEEN_S3_FORMAT",
             {"a format", {{"jsonl", jsonl}, {"json", jsonl}, {"ndjson", jsonl}, {"parquet", parquet}}},
             "The format of the data objects.");
+
   lake::Codec text = zstd, columns = zstd;
   in.choice(text, "QUEEN_S3_COMPRESSION",
             {"a codec",
@@ -306,6 +314,7 @@ void read_format(Reader& in, UnitSettings& unit) {
             {"a codec", {{"zstd", zstd}, {"zst", zstd}, {"snappy", snappy}, {"snap", snappy}}},
             "The compression of Parquet objects.");
   unit.kind.codec = unit.kind.format == parquet ? columns : text;
+
   in.choice(unit.layout, "QUEEN_S3_LAYOUT",
             {"a layout",
              {{"merged", merged},
@@ -333,13 +342,15 @@ void read_table(Reader& in, UnitSettings& unit) {
   const Setting& maintenance =
       in.boolean(unit.maintenance, "QUEEN_S3_MAINTENANCE",
                  "Compacts, expires and deletes objects; requires the table iceberg and s3:DeleteObject.");
+
   if (unit.maintenance && unit.table == TableFormat::none)
     in.reject(maintenance, "requires {}=iceberg, because only the table tells readers which files to read",
               in.label("QUEEN_S3_TABLE"));
   if (unit.table == TableFormat::none) return;
   if (unit.kind.format != lake::Format::parquet)
     in.reject(table, "requires Parquet: set {}=parquet", in.label("QUEEN_S3_FORMAT"));
-  // Readers take these for a query, a fragment or a pattern.
+  // The prefix is part of every location in a table, where readers would take these characters for a query, a
+  // fragment or a pattern.
   if (unit.prefix.find_first_of("?#*[") != std::string::npos)
     in.reject(table, "cannot be used with {}={}: choose a prefix without ? # * [",
               in.label("QUEEN_S3_PREFIX"), unit.prefix);
@@ -369,11 +380,14 @@ void read_registry(Reader& in, UnitSettings& unit) {
     while (registry.url.ends_with('/')) registry.url.pop_back();
     if (unit.kind.format != lake::Format::parquet)
       in.fail("{} requires Parquet: set {}=parquet", label, in.label("QUEEN_S3_FORMAT"));
+
     Setting& user = in.text(registry.user, "QUEEN_S3_REGISTRY_USER", "The user or API key of the registry.");
     registry.password = trim(in.secret("QUEEN_S3_REGISTRY_PASSWORD", "The password of that user."));
     if (registry.user.empty() != registry.password.empty())
       in.fail("set both {} and {}, or neither", in.label(user.name), in.label("QUEEN_S3_REGISTRY_PASSWORD"));
-    // Not secret, but read like a key, so that it can be given as a file and stays out of the startup log.
+
+    // The certificates are not secret. They are read like a key so that they can be given as a file, and stay
+    // out of the startup log.
     registry.ca_pem = trim(in.secret("QUEEN_S3_REGISTRY_CA",
                                      "Certificates to trust for the registry, as PEM.", Setting::Type::key));
     if (!registry.ca_pem.empty() && registry.ca_pem.find("-----BEGIN CERTIFICATE-----") == std::string::npos)
@@ -398,6 +412,7 @@ void read_glue(Reader& in, UnitSettings& unit) {
       in.reject(database, "requires {}=iceberg", in.label("QUEEN_S3_TABLE"));
     if (!is_alphanumeric_or(unit.region, "-"))
       in.reject(database, "requires an AWS region in {}", in.label("QUEEN_S3_REGION"));
+
     glue.endpoint = fmt::format("https://glue.{}.amazonaws.com", unit.region);
     const Setting& endpoint =
         in.text("QUEEN_S3_GLUE_ENDPOINT", "The URL of Glue. Defaults to that of AWS in the bucket's region.");
@@ -406,6 +421,7 @@ void read_glue(Reader& in, UnitSettings& unit) {
                "How much longer maintenance keeps the files of a table whose entry in Glue is behind, in "
                "milliseconds.");
   });
+
   if (!database.is_set()) glue = {};
   for (const Setting& setting : ignored) in.fail("{} is set but {} is not", in.label(setting.name), label);
 }
@@ -460,6 +476,7 @@ UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSetting
   read_queues(in, queues, unit);
   for (const auto read : {read_destination, unless_directory<read_sse>, read_format, read_align, read_table})
     read(in, unit);
+
   in.choice(unit.start, "QUEEN_S3_START",
             {"a start",
              {{"latest", latest},
@@ -474,6 +491,7 @@ UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSetting
              "The uncompressed size at which a window closes, in MiB.");
   in.integer(unit.max_window_us, "QUEEN_S3_MAX_WINDOW_MS", {100, 86'400'000, kMsAsUs},
              "The maximum time that a window stays open, in milliseconds on the broker's clock.");
+
   read_sink_name(in, unit);
   read_registry(in, unit);
   read_glue(in, unit);
@@ -495,18 +513,21 @@ NodeSettings read_node_settings(Reader& in, const SettingsContext& context, Node
              "default is 2.");
   in.integer(node.shutdown_grace_us, "QUEEN_S3_SHUTDOWN_GRACE_MS", {100, 3'600'000, kMsAsUs},
              "Maximum time for the sink to drain after a shutdown signal, in milliseconds.");
+
   config::fit_budget(node.memory_bytes, context.memory_bytes / 4);
   in.integer(node.memory_bytes, "QUEEN_S3_MEMORY_MB", {1, 1'048'576, kMiBAsBytes},
              "How many MiB of records all sinks of the node may buffer.");
   config::fit_budget(node.read_cache_bytes, context.memory_bytes / 8);
   in.integer(node.read_cache_bytes, "QUEEN_S3_READ_CACHE_MB", {1, 1'048'576, kMiBAsBytes},
              "How many MiB of row groups and indexes the node caches for reads beyond retention.");
+
   in.integer(node.fetch_concurrency, "QUEEN_S3_FETCH_CONCURRENCY", {1, 256},
              "Maximum concurrent log reads, per queue and per node.");
   in.integer(node.discovery_interval_us, "QUEEN_S3_DISCOVERY_INTERVAL_MS", {10, 3'600'000, kMsAsUs},
              "How often an idle queue is polled for changed partitions, in milliseconds.");
   in.integer(node.safe_guard_us, "QUEEN_S3_SAFE_GUARD_MS", {0, 3'600'000, kMsAsUs},
              "Minimum time between the end of a window and the applied log, in milliseconds.");
+
   in.integer(node.lease_ttl_us, "QUEEN_S3_LEASE_TTL_MS", {1000, 3'600'000, kMsAsUs},
              "Time until a queue's lease expires unless refreshed, in milliseconds.");
   in.integer(node.redo_wait_us, "QUEEN_S3_REDO_WAIT_MS", {0, 3'600'000, kMsAsUs},
@@ -516,11 +537,13 @@ NodeSettings read_node_settings(Reader& in, const SettingsContext& context, Node
              "An object larger than this many MiB is uploaded in parts of 16 MiB.");
   in.integer(node.checkpoint_every, "QUEEN_S3_CHECKPOINT_EVERY", {1, 100'000},
              "Number of windows between checkpoints.");
+
   in.integer(node.maintenance_interval_us, "QUEEN_S3_MAINTENANCE_INTERVAL_MS", {100, 86'400'000, kMsAsUs},
              "How often a table is checked for missing files and for maintenance to do, in milliseconds.");
   in.integer(node.delete_grace_us, "QUEEN_S3_DELETE_GRACE_MS", {0, 604'800'000, kMsAsUs},
              "How long maintenance keeps an unreferenced object, in milliseconds. It must exceed the longest "
              "query. QUEEN_S3_REDO_WAIT_MS applies if that is longer.");
+
   node.instance = read_instance(in, context);
   in.choice(node.crash_at, "QUEEN_S3_CRASH_AT", crash_point_words(),
             "Aborts the broker at a point of the commit sequence, for crash tests.");
@@ -537,13 +560,16 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
   for (const char* name : {"QUEEN_S3_LISTEN", "QUEEN_S3_LOG_FORMAT"})
     if (!in.other(name).empty()) standalone.append(standalone.empty() ? "" : ", ").append(name);
   if (!standalone.empty()) in.warn({.name = standalone}, "ignored: the sink uses the broker's port and log");
+
   SinkSettings out;
   const UnitSettings defaults = read_lake_defaults(in);
   if (defaults.is_directory()) {
     out.node.discovery_interval_us = 250 * kMsUs;
     out.node.safe_guard_us = 0;
-    out.node.lease_ttl_us = 9 * kSecondUs;  // on an idle node, only its refresh advances a window's time
+    // On an idle node only the lease's refresh advances the log time, which a window needs in order to close.
+    out.node.lease_ttl_us = 9 * kSecondUs;
   }
+
   const bool has_queues = defaults.all_queues || !in.other("QUEEN_S3_QUEUES").empty();
   for (const Setting& ignored :
        in.only_if(has_queues, [&] { out.environment = read_unit_settings(in, {}, defaults); }))
@@ -551,6 +577,7 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
             ignored.name);
   if (!has_queues) out.environment.reset();
   if (out.environment) check_lake_url(in, defaults, *out.environment);
+
   out.node = read_node_settings(in, context, out.node);
   return out;
 }

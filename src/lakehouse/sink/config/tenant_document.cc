@@ -56,7 +56,7 @@ bool looks_secret(std::string_view field) {
   return false;
 }
 
-// QUEEN_S3_MAX_WINDOW_MS is the field maxWindowMs.
+// Returns the document's field for an environment variable, such as maxWindowMs for QUEEN_S3_MAX_WINDOW_MS.
 std::string field_of(std::string_view variable) {
   if (variable == kSecretVariable) return "the secret key";
   std::string field = lower_ascii(variable.substr(std::string_view("QUEEN_S3_").size()));
@@ -77,8 +77,10 @@ class Document {
   std::optional<std::string> add_field(std::string_view field, const element& value) {
     if (field == "secretKey")
       return "secretKey is not a field of the document: pass it as a separate field of the request";
-    // This also keeps a tenant from choosing the node's own credentials.
+    // The field `credentials` counts as a secret too, which keeps a tenant from choosing the node's own
+    // credentials.
     if (Status status = check_not_secret(field); !status) return status.error().what;
+
     std::string fields;
     for (const config::Setting& setting : unit_.settings()) {
       const std::string known = field_of(setting.name);
@@ -108,6 +110,7 @@ class Document {
       variable = text;
       return std::nullopt;
     }
+
     const std::string field = field_of(setting.name);
     if (field == "queues") return read_names(field, value, queues_.emplace());
     if (field == "decodeQueues") {
@@ -117,6 +120,7 @@ class Document {
       if (!names.empty() && config::list_items(variable).size() == names.size()) return std::nullopt;
       return "decodeQueues must list names that are not blank and have no comma, or be *";
     }
+
     variable = simdjson::minify(value);
     std::string_view wanted = "a string";
     if (setting.type == config::Setting::Type::integer) {
@@ -166,14 +170,15 @@ Status check_endpoint_host(const std::string& field, std::string_view endpoint) 
   return {};
 }
 
-// These fields become part of the host and the headers of each request, so a tenant could use them to send it
-// elsewhere or to add lines to it.
+// Checks the fields that become part of the host or the headers of each request. A tenant could otherwise use
+// them to send a request elsewhere, or to add lines to it.
 Status check_destination(const UnitSettings& unit) {
   if (Status status = check_endpoint_host("endpoint", unit.endpoint); !status) return status;
   if (!unit.glue.database.empty())
     if (Status status = check_endpoint_host("glueEndpoint", unit.glue.endpoint); !status) return status;
   if (!is_alphanumeric_or(unit.bucket, "._-") || unit.bucket.starts_with('.'))
     return invalid_document("bucket must consist of A-Z a-z 0-9 . _ - and not start with a dot");
+
   const auto visible = [](char c) { return c > ' ' && c <= '~'; };
   for (const auto& [field, value] : {std::pair{"region", &unit.region},
                                      {"accessKey", &unit.access_key},
@@ -183,6 +188,7 @@ Status check_destination(const UnitSettings& unit) {
   const auto is_control = [](char c) { return std::iscntrl(static_cast<unsigned char>(c)) != 0; };
   if (std::ranges::any_of(unit.prefix, is_control))
     return invalid_document("prefix must not contain control characters");
+
   if (const Status valid = schema::check_registry_url(unit.registry.url, true);
       !unit.registry.url.empty() && !valid)
     return invalid_document("registryUrl " + valid.error().what);
@@ -207,12 +213,14 @@ Result<UnitSettings> read_tenant_document(TenantDocument document) {
   simdjson::dom::object fields;
   if (root.get(fields) != simdjson::SUCCESS)
     return invalid_document(fmt::format("the document is {}, not an object", kind_of(root)));
+
   Document source;
   for (const auto& field : fields) {
     if (auto why = source.add_field(field.key, field.value)) return invalid_document(std::move(*why));
   }
   auto unit = std::move(source).read(std::move(document.secret_key), std::move(document.registry_password));
   if (!unit) return unit;
+
   if (Status status = check_destination(*unit); !status) return std::move(status).error();
   unit->untrusted_endpoint = true;
   return unit;

@@ -18,8 +18,8 @@ class MemoryBudget {
   // Sets the weight, in bytes, that a queue has buffered. `key` is `<tenant>/<queue>`, each percent-encoded.
   void report(const std::string& key, std::uint64_t bytes);
   void leave(const std::string& key);
-  // Changes what a rewrite of the queue's files holds. That counts for the tenant but not for the queue,
-  // which cannot free it by closing a window.
+  // Changes the memory that a rewrite of the queue's files holds. It counts for the tenant but not for the
+  // queue, which cannot free it by closing a window.
   void report_rewrite(const std::string& key, std::uint64_t old_bytes, std::uint64_t new_bytes);
   // The rewrites of all tenants share half of the budget, but one may always run.
   bool admits_rewrite(std::uint64_t bytes) const {

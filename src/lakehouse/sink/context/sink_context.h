@@ -85,7 +85,8 @@ struct SinkContext {
   std::uint64_t unknown_losses_written = 0;
   bool yielding = false;                               // this node must hold no lease; see BucketMonitor
   AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
-  // Used when the node has no free slot, so that a sink never waits for another tenant's bucket.
+  // A slot of this sink's own, used when the node has no free slot, so that a sink never waits for another
+  // tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};
   AsyncSemaphore glue_attempts{executor, 4};  // as many as the client runs at once
   // Held while a queue has the files of windows in memory to add them to its table.
@@ -94,19 +95,20 @@ struct SinkContext {
   AsyncSemaphore recoveries{executor, 1};   // see acquire_recovery_permit()
   std::uint64_t checkpoint_bytes = 0;       // the sum of QueueContext::checkpoint_bytes
   std::int64_t started_at_us = executor.clock().wall_us();
-  // Shared with TenantLake. It has a registry if `unit` does.
+  // Shared with the sink's TenantLake. It has a registry client if `unit` names a registry.
   std::shared_ptr<TenantSchemas> schemas = std::make_shared<TenantSchemas>(executor.clock());
   AsyncSemaphore schema_writes{executor, 1};                      // concurrent ones would only conflict
   std::map<schema::SchemaId, std::string> unusable_schemas = {};  // with the reason
   std::int64_t unusable_schemas_until_us = 0;                     // monotonic
 
-  // Runs `work`, whose time grows with `partitions`. If they are many it runs on a builder, because this
-  // executor also refreshes every lease.
+  // Runs `work`, whose time grows with the number of `partitions`. If they are many it runs on a builder
+  // thread, because the sink's executor also refreshes every lease and must not be held up.
   Task<void> run_for_partitions(std::size_t partitions, std::function<void()> work);
   Task<WindowSlot> acquire_window_slot();
-  // Held while a queue keeps manifests or offsets that it read from the bucket, so that a tenant cannot
-  // multiply their size by its queues. Empty for the operator's bucket. Acquire it before a window slot, and
-  // do not wait for the memory budget while holding it.
+  // A queue holds this permit while it keeps manifests or offsets that it read from a tenant's bucket, so
+  // that the tenant cannot multiply their memory by the number of its queues. The operator's bucket needs
+  // none, and gets an empty one. Acquire it before a window slot, and do not wait for the memory budget while
+  // holding it.
   Task<RecoveryPermit> acquire_recovery_permit();
   // Shows a report that was just written to the KV row `key`, without waiting for the next poll.
   void unknown_loss_stored(const std::string& key, const UnknownLoss& loss) {
@@ -133,9 +135,11 @@ struct RunStop {
 // Where the maintenance of a queue has got to on this node. Losing it only repeats reads.
 struct MaintenanceSchedule {
   std::int64_t pass_at_us = 0, poll_at_us = 0;  // monotonic
-  std::pair<std::uint64_t, bool> policy = {};   // its KV version, and whether the lake had reached its time
-  std::int64_t merged_before = 0;               // log time
-  std::uint32_t columns_hash = 0;               // that `merged_before` holds for
+  // The KV version of the table policy, and whether the lake had reached the time of that version.
+  std::pair<std::uint64_t, bool> policy = {};
+  std::int64_t merged_before = 0;  // log time
+  // A hash of the columns and options with which `merged_before` was reached.
+  std::uint32_t columns_hash = 0;
   std::uint64_t files_checked = 0;
   std::optional<std::int64_t> schema_refused_since_us = {};  // see look_up_schemas()
   std::size_t next_job = 0;
@@ -175,9 +179,10 @@ struct QueueContext {
   bool maintenance_wanted = false;      // makes the next pass of maintenance start now
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
   std::optional<std::int64_t> schema_refused_since_us;  // see look_up_schemas()
-  // Set in the context of maintenance, which has its own interrupt, but no status.
+  // Null in the context of a queue's task. Maintenance has a context of its own, with its own interrupt but
+  // no status, and there it points to that of the task.
   QueueContext* mirroring = nullptr;
-  std::uint64_t job_bytes = 0;  // what that context last reported; a job ends by reporting 0
+  std::uint64_t job_bytes = 0;  // memory that a maintenance job last reported; it ends by reporting 0
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
   // Makes `row` visible to status requests.

@@ -25,7 +25,7 @@ class TenantLake {
   TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node, MakeStore make_store,
              std::shared_ptr<TenantSchemas> schemas = nullptr);
 
-  // They include the credentials.
+  // The settings include the bucket's credentials.
   const UnitSettings& settings() const { return settings_; }
   const Bounds& bounds() const { return bounds_; }
   LakePath path(std::string queue) const { return {settings_.prefix, tenant_, std::move(queue)}; }

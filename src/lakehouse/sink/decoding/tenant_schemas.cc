@@ -79,6 +79,7 @@ std::shared_ptr<const schema::Decoder> TenantSchemas::preview(schema::SchemaId i
     if (!registry_ || asked_.size() == kPreviewLookupsMax || !asked_.insert(id).second) return nullptr;
     ++unanswered_;
   }
+
   registry_->fetch(id, {}, [this, id](const Result<schema::Document>& document) {
     auto decoder = decoder_or_null(document);
     const MutexLock lock(mutex_);

@@ -46,7 +46,8 @@ class TenantSchemas {
   std::shared_ptr<const schema::Decoder> find(const query::StateReads& state, std::string_view tenant,
                                               schema::SchemaId id);
 
-  // A hash of the URL, because each registry has its own ids.
+  // Identifies the registry by a hash of its URL. Stored schemas are kept by source, because each registry
+  // has its own ids.
   const std::string& source() const { return source_; }
   schema::Registry& registry() { return *registry_; }
   // The rows that add() has been given.

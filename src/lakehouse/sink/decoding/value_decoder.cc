@@ -21,15 +21,18 @@ std::string_view ValueDecoder::decode(const lake::Record& record, std::uint64_t 
       weight_of(record.partition, {.transaction_id = record.transaction_id, .payload = record.payload});
   weight_ += weight;
   credit_ += kCreditPerByte * weight;
+
   const MessageContent content = MessageContent::of(record.payload);
   if (!content.binary) return {};
   const auto id = schema::framed_id(content.value);
   const auto found = id ? schemas_.find(*id) : schemas_.end();
   if (id && found == schemas_.end()) unknown_ids_.add(*id);
+
   json_.clear();
   if (found != schemas_.end() && found->second.decoder) {
     credit_ += std::min<std::uint64_t>(found->second.decoder->field_bytes(), kFieldCreditMax);
-    // Field names compress well, so only an unusual schema makes an object this large.
+    // The credit does not bound the object, because it assumes that JSON compresses well. If an unusual
+    // schema has made the object too large anyway, a value may use only a small multiple of its own weight.
     const bool swollen = object_bytes > kDecodedObjectGrowth * weight_ + json_bytes_max_;
     const auto bytes_max =
         std::min<std::uint64_t>({json_bytes_max_, swollen ? (kDecodedObjectGrowth - 1) * weight : credit_,

@@ -11,9 +11,9 @@
 
 namespace queen::sink {
 
-// How many values have each id.
+// The number of values that have each schema id.
 struct SchemaIdCounts : std::map<schema::SchemaId, std::uint64_t> {
-  // Keeps the lowest 2^18 ids, because registries count upwards.
+  // Only the lowest 2^18 ids are kept. Registries assign ids upwards, so those are the likeliest to be real.
   void add(schema::SchemaId id);
 };
 
@@ -22,8 +22,8 @@ inline constexpr std::uint64_t kDecodedObjectGrowth = 3;
 
 class ValueDecoder {
  public:
-  // For a rewrite, which works in steps and splits its output. It therefore leaves no value for lack of
-  // credit.
+  // The credit of a rewrite. It works in steps and splits its output, so it needs no limit, and leaves no
+  // value undecoded for lack of credit.
   static constexpr std::uint64_t kUnlimitedCredit = INT64_MAX;
 
   // `json_bytes_max` limits one value, and is the default of the credit to begin with.

@@ -88,6 +88,7 @@ Bytes encode_checkpoint(Checkpoint checkpoint) {
   for (const CheckpointPart& part : checkpoint.parts)
     document.parts->push_back({part.k, part.hash, part.count});
   if (!checkpoint.changes.empty()) document.changes.emplace(std::move(checkpoint.changes));
+
   const Bytes text = wire::to_json(document);
   Bytes object(ZSTD_compressBound(text.size()), '\0');
   const std::size_t size = ZSTD_compress(object.data(), object.size(), text.data(), text.size(), kLevel);
@@ -105,6 +106,7 @@ Result<Checkpoint> decode_checkpoint(BytesView object, std::uint64_t bytes_max,
   if (auto fits = check_json_limit(*text, memory_bytes_max); !fits) return std::move(fits).error();
   auto in = wire::from_json<CheckpointDocument>(*text, "the checkpoint");
   if (!in) return in.error();
+
   Checkpoint out{in->k, in->t_end, std::move(in->positions)};
   if (in->parts)
     for (const PartDocument& part : *in->parts) out.parts.push_back({part.k, part.hash, part.count, nullptr});

@@ -36,7 +36,8 @@ struct PositionChange {
 };
 using PositionChanges = std::vector<PositionChange>;
 
-// An object that checkpoints share. It is encoded as a checkpoint that has only changes.
+// An object with position changes, to which several checkpoints can refer. It is encoded as a checkpoint that
+// has only changes.
 struct CheckpointPart {
   std::uint64_t k = 0;      // of the checkpoint that added it
   Uuid hash;                // of its changes, so that two owners never write different ones under one key
@@ -51,7 +52,8 @@ struct Checkpoint {
   std::uint64_t k = 0;
   std::int64_t t_end = 0;  // µs
   std::vector<CheckpointPosition> positions;
-  // These apply in order, to the partitions that `positions` lacks.
+  // The parts and then the changes apply in order. They give the offsets of the partitions that `positions`
+  // lacks.
   std::vector<CheckpointPart> parts = {};
   PositionChanges changes = {};
 

@@ -127,15 +127,15 @@ std::string columns_or_empty(const lake::Columns& columns) {
 }  // namespace
 
 Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::string writer) {
-  return Intent{bounds,
-                std::string(lake::name_of(format.kind.format)),
-                std::string(lake::name_of(format.kind.codec)),
-                std::string(name_of(format.layout)),
-                std::move(writer),
-                {},
-                columns_or_empty(format.columns),
-                format.identity_columns,
-                format.decoding};
+  return Intent{.bounds = bounds,
+                .format = std::string(lake::name_of(format.kind.format)),
+                .compression = std::string(lake::name_of(format.kind.codec)),
+                .layout = std::string(name_of(format.layout)),
+                .writer = std::move(writer),
+                .details = {},
+                .columns = columns_or_empty(format.columns),
+                .identity_columns = format.identity_columns,
+                .decoding = format.decoding};
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
@@ -151,8 +151,13 @@ Result<WindowFormat> format_of(const Intent& intent) {
   if (!parse_align(intent.details.align)) return unsupported("align", intent.details.align);
   auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
   if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
-  return WindowFormat{{*format, *codec},       *layout,        *std::move(columns), false,
-                      intent.identity_columns, intent.decoding};
+
+  return WindowFormat{.kind = {*format, *codec},
+                      .layout = *layout,
+                      .columns = *std::move(columns),
+                      .message_columns = false,
+                      .identity_columns = intent.identity_columns,
+                      .decoding = intent.decoding};
 }
 
 std::string encode(const LeaseRow& row) {
@@ -167,8 +172,18 @@ std::string encode(const Intent& intent) {
   constexpr std::size_t kOffsetsBytesMax = 16 << 10;
   const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns, decoding] =
       intent;
-  IntentDocument out{bounds.k, bounds.t_start, bounds.t_end,   format,        compression,    layout,
-                     writer,   details.bucket, details.prefix, details.align, details.records};
+  IntentDocument out{.k = bounds.k,
+                     .t_start = bounds.t_start,
+                     .t_end = bounds.t_end,
+                     .format = format,
+                     .compression = compression,
+                     .layout = layout,
+                     .writer = writer,
+                     .bucket = details.bucket,
+                     .prefix = details.prefix,
+                     .align = details.align,
+                     .records = details.records};
+
   std::size_t bytes = 0;
   for (const OffsetRange& range : details.offsets) {
     IntentRange item{range.partition, range.from, range.to};
@@ -177,6 +192,7 @@ std::string encode(const Intent& intent) {
     if (bytes > kOffsetsBytesMax) break;
     out.offsets.push_back(std::move(item));
   }
+
   if (details.other_writer) out.other_writer = true;
   if (identity_columns) out.identity_columns = true;
   if (decoding) out.decoding = *decoding;
@@ -189,13 +205,24 @@ Result<Intent> parse_intent(std::string_view json) {
   if (in->k == 0 || in->t_start >= in->t_end)
     return Error{Errc::corrupt,
                  "the intent has invalid bounds: k must be at least 1 and tStart less than tEnd"};
-  Intent out{{in->k, in->t_start, in->t_end}, in->format, in->compression, in->layout, in->writer};
-  out.details = {in->bucket, in->prefix, in->align, in->records, {}, in->other_writer.has_value()};
+
+  Intent out{.bounds = {.k = in->k, .t_start = in->t_start, .t_end = in->t_end},
+             .format = in->format,
+             .compression = in->compression,
+             .layout = in->layout,
+             .writer = in->writer};
+  out.details = {.bucket = in->bucket,
+                 .prefix = in->prefix,
+                 .align = in->align,
+                 .records = in->records,
+                 .offsets = {},
+                 .other_writer = in->other_writer.has_value()};
   for (const auto& [partition, from, to, created_at] : in->offsets) {
     if (to < from) return Error{Errc::corrupt, "the intent has an invalid offset range"};
     out.details.offsets.push_back({partition, from, to, created_at.value_or(0)});
     if (created_at) out.details.lost_ranges = out.details.offsets.size();
   }
+
   out.identity_columns = in->identity_columns.has_value();
   if (in->decoding) out.decoding = *in->decoding;
   if (in->columns) out.columns = in->columns->text;
@@ -203,7 +230,7 @@ Result<Intent> parse_intent(std::string_view json) {
 }
 
 void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
-  if (!lake::check_evolution(columns, next)) return;  // a JSONL window has none
+  if (!lake::check_evolution(columns, next)) return;  // a JSONL window has no columns
   const auto source = [](const lake::Column& column) {
     return std::tie(column.pointer, column.precision, column.unit);
   };
@@ -222,8 +249,13 @@ std::uint64_t Committed::total_misfits() const {
 }
 
 std::string encode(const Committed& committed) {
-  PointerDocument out{committed.k,     iso_micros(committed.t_end), committed.manifest, committed.records,
-                      committed.bytes, committed.committed_at_ms};
+  PointerDocument out{.k = committed.k,
+                      .t_end = iso_micros(committed.t_end),
+                      .manifest = committed.manifest,
+                      .records = committed.records,
+                      .bytes = committed.bytes,
+                      .committed_at_ms = committed.committed_at_ms};
+
   if (!committed.table.empty()) out.table = committed.table;
   if (committed.message_columns) out.message_columns = true;
   if (!committed.inventory.empty()) {
@@ -248,6 +280,7 @@ Result<Committed> parse_committed(std::string_view json) {
   };
   const auto in = wire::from_json<PointerDocument>(json, "the commit pointer");
   if (!in) return in.error();
+
   const auto* text = std::get_if<std::string>(&in->t_end);
   const auto t_end = text ? parse_iso_micros_strict(*text) : std::get<std::int64_t>(in->t_end);
   if (!t_end) return corrupt("has a tEnd that is not a UTC timestamp");
@@ -256,24 +289,25 @@ Result<Committed> parse_committed(std::string_view json) {
   if (in->misfits && in->misfits->size() != columns->size()) return corrupt("lacks the misfits of a column");
   if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
   if (in->k > INT64_MAX) return corrupt("has a k that is out of range");
-  return Committed{in->k,
-                   *t_end,
-                   in->manifest,
-                   in->records,
-                   in->bytes,
-                   in->committed_at_ms,
-                   in->table.value_or(""),
-                   *columns,
-                   in->message_columns.value_or(false),
-                   in->inventory.value_or(""),
-                   in->maintained_k.value_or(0),
-                   in->expired_before.value_or(0),
-                   in->dropped.value_or(false),
-                   in->continued_k.value_or(0),
-                   in->abandoned.value_or(std::vector<AbandonedSpan>()),
-                   in->misfits.value_or(std::vector<std::uint64_t>()),
-                   in->decoding.value_or(DecodingResult()),
-                   in->unreported_from};
+
+  return Committed{.k = in->k,
+                   .t_end = *t_end,
+                   .manifest = in->manifest,
+                   .records = in->records,
+                   .bytes = in->bytes,
+                   .committed_at_ms = in->committed_at_ms,
+                   .table = in->table.value_or(""),
+                   .columns = *columns,
+                   .message_columns = in->message_columns.value_or(false),
+                   .inventory = in->inventory.value_or(""),
+                   .maintained_k = in->maintained_k.value_or(0),
+                   .expired_before = in->expired_before.value_or(0),
+                   .dropped = in->dropped.value_or(false),
+                   .continued_k = in->continued_k.value_or(0),
+                   .abandoned = in->abandoned.value_or(std::vector<AbandonedSpan>()),
+                   .misfits = in->misfits.value_or(std::vector<std::uint64_t>()),
+                   .decoding = in->decoding.value_or(DecodingResult()),
+                   .unreported_from = in->unreported_from};
 }
 
 bool is_abandoned(const std::vector<AbandonedSpan>& spans, std::int64_t ts) {

@@ -39,7 +39,7 @@ struct IntentDetails {
 };
 
 // What a window does. All but `append` are maintenance windows, which have no length and no objects, and
-// replace the inventory (docs/formats/maintenance.md).
+// replace the inventory (docs/formats/maintenance.md). The names are stored; `compact` is a merge.
 BOOST_DEFINE_FIXED_ENUM_CLASS(Operation, std::uint8_t, append, summarize, compact, expire, repair, erase,
                               drop)
 
@@ -50,9 +50,9 @@ struct MaintenanceIntent {
   std::uint64_t k = 0;
   Operation operation = Operation::summarize;
   std::string bucket, prefix, writer;
-  std::string inventory;            // key of the new root
+  std::string inventory;            // key of the root of the new inventory
   std::int64_t at = 0;              // µs; the time of its snapshot
-  std::int64_t expired_before = 0;  // as in the new root
+  std::int64_t expired_before = 0;  // as in the new inventory
   std::string columns = {};         // the typed columns as JSON, if it changes them
 };
 
@@ -67,8 +67,8 @@ struct TablePolicy {
 // The progress of a queue's maintenance. Only the queue's owner writes it.
 struct MaintenanceState {
   std::string queue;
-  // The mark: the commit pointer's `k`, `table` and `inventory` at the log time `marked_at`. What was
-  // unreferenced then is deleted after the grace period. `marked_k` is 0 if there is none.
+  // The mark of the sweep: the commit pointer's `k`, `table` and `inventory` at the log time `marked_at`.
+  // What was unreferenced then is deleted after the grace period. `marked_k` is 0 if there is no mark.
   std::uint64_t marked_k = 0;
   std::string table = {}, inventory = {};
   std::int64_t marked_at = 0;    // µs; stored as 0 if it is the time of the row's last write
@@ -92,7 +92,7 @@ Result<MaintenanceState> parse_maintenance_state(std::string_view json);
 std::string encode_maintained(std::uint64_t k);
 Result<std::uint64_t> parse_maintained(std::string_view json);
 
-// With the stored schemas, this determines the JSON of a window's binary values.
+// How the binary values of a window are decoded. Together with the stored schemas, it determines their JSON.
 struct Decoding {
   static constexpr bool kAllRequired = true;
   std::string source;            // TenantSchemas::source()
@@ -226,7 +226,8 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 struct LossCount {
   std::string queue;
   std::uint64_t records = 0;
-  // Those of `records` that no manifest up to window `k` names, and that the next run therefore finds again.
+  // `uncommitted` counts those of `records` that no manifest up to window `k` names. The next run finds them
+  // again, and must not count them twice.
   std::uint64_t uncommitted = 0, k = 0;
   OffsetRanges ranges = {};  // of the uncommitted records; only the first 16 KiB are stored
   bool operator==(const LossCount&) const = default;

@@ -32,9 +32,9 @@ std::string erasures_folder(std::string_view prefix, std::string_view tenant);
 // A name in that folder that precedes those of the records from `before` on, and follows the others.
 std::string erasures_from(std::int64_t before);
 std::string erasure_name(const ErasureRecord& record);
-// The key of an object which says that a repetition of the erasure may have left messages that were made
-// from erased data. Their rows stay in the table, also for a broker that is restored later and never had
-// them.
+// The key of a marker which says that a repetition of the erasure, after a restore, may have left messages
+// that were made from erased data. Their rows stay in the table, so a broker that is restored later must
+// learn of them, although it never had them.
 std::string derived_kept_key(std::string_view prefix, std::string_view tenant, const ErasureRecord& record);
 bool is_erasure_of(std::string_view key, std::string_view queue);
 // Shows that the record was written by a sink that knew `secret`.

@@ -23,7 +23,7 @@ struct LiveFile {
   std::uint32_t columns_hash = 0;       // hash_of() the typed columns that it was written with
   // Set if decoding its values again is useless until the queue uses a higher schema row than this.
   std::optional<std::uint32_t> decoded_through = {};
-  std::string decoded_source = {};  // the registry for which that holds; empty for any
+  std::string decoded_source = {};  // the registry to which `decoded_through` applies; empty for any
   static constexpr std::uint32_t kAllSchemas = INT32_MAX;
   // JSONL objects are in the lake, but not in its table.
   bool parquet() const { return object.key.ends_with(".parquet"); }
@@ -48,7 +48,9 @@ struct PageEntry {
   std::uint64_t entries = 0;
   // Key of a page with only its lost ranges, which a repair cannot get from the table; empty if it has none.
   wire::Omitted<std::string> lost_copy = {};
-  bool operator==(const PageEntry& other) const { return key == other.key; }  // it has the page's hash
+  bool operator==(const PageEntry& other) const {
+    return key == other.key;
+  }  // a key contains its page's hash
 };
 BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 
@@ -61,8 +63,8 @@ struct TableErasure {
   bool scanning = false;          // it is part of a scan that the next window continues
   std::uint64_t rows = 0, files = 0;
   std::uint64_t k = 0;  // the window that removed the last record; 0 until the next inventory
-  wire::Omitted<bool> key_remains =
-      {};  // set if the table keeps rows of other partitions that have the name as their key
+  // Set if the table keeps rows of other partitions that have the erased partition's name as their key.
+  wire::Omitted<bool> key_remains = {};
 
   bool rewritten() const { return clean_before >= before; }
   bool operator==(const TableErasure& other) const {
@@ -81,12 +83,13 @@ struct Inventory {
   // It stands for the windows `first_k` to `through_k`. The manifests of earlier ones were already missing
   // when maintenance began, and their objects are never rewritten or deleted.
   std::uint64_t first_k = 1, through_k = 0;
-  std::uint64_t first_generation = 0;  // nor are the objects of earlier generations, whose inventory was lost
-  std::int64_t t_end = 0;              // of window `through_k`, µs
-  std::int64_t expired_before = 0;     // µs; older records may have been removed by retention
-  bool other_prefix = false;           // it has had files under an earlier prefix, where nothing is deleted
-  std::vector<PageEntry> pages;        // in lake order
-  PartitionIndex index;                // empty unless the queue is read beyond retention
+  // Objects that maintenance wrote in earlier generations are never deleted either: their inventory was lost.
+  std::uint64_t first_generation = 0;
+  std::int64_t t_end = 0;           // of window `through_k`, µs
+  std::int64_t expired_before = 0;  // µs; older records may have been removed by retention
+  bool other_prefix = false;        // it has had files under an earlier prefix, where nothing is deleted
+  std::vector<PageEntry> pages;     // in lake order
+  PartitionIndex index;             // empty unless the queue is read beyond retention
   // Keys of the pages that list what its maintenance window removed, without statistics, and added.
   std::vector<std::string> removed, added;
   std::vector<TableErasure> erasures = {};

@@ -1,5 +1,5 @@
-// Bounds the memory for parsing JSON from a bucket. Its size alone does not: `[0,0,…]` takes 15 times as
-// much.
+// Bounds the memory for parsing JSON from a bucket. A limit on the text's size is not enough: parsing
+// `[0,0,…]` takes 15 times its size.
 #pragma once
 
 #include <cstdint>
@@ -9,7 +9,8 @@
 
 namespace queen::sink {
 
-// The text, the parser's copy and its unescaped strings. Longer text than a third of the limit never passes.
+// Parsing holds three copies of the text: the original, the parser's and its unescaped strings. So a text
+// longer than a third of the limit never passes.
 inline constexpr std::uint64_t kJsonCopies = 3;
 
 // Estimates the memory for parsing `json`, without allocating. Errors: corrupt (above `memory_bytes_max`).

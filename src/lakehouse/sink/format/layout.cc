@@ -105,7 +105,8 @@ std::string data_key(const LakePath& path, Align align, const WindowBounds& boun
   const std::size_t key_bytes = key.size() + name.size() + end.size();
   const std::size_t segment_bytes = key_bytes - key.rfind('/') - 1;
   const bool fits = key_bytes <= kObjectKeyBytesMax && segment_bytes <= kKeySegmentBytesMax;
-  // No encoded name contains `~`.
+  // A name that does not fit is replaced by `~` and its hash. That is unambiguous, because no encoded name
+  // contains `~`.
   return key + (fits ? name : "~" + s3::sha256_hex(run->partition)) + end;
 }
 
@@ -246,8 +247,8 @@ std::string loss_total_key(std::string_view sink, std::string_view queue, Loss k
 std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind) {
   return machine::sink_key(loss_count_prefix(sink, kind), queue, ":acknowledged");
 }
-// `node=` and not `node:`: `=` is always escaped in a queue name, so no queue's documents can begin like
-// this.
+// The separator is `=`, not `:`. A queue name in a key always has `=` escaped, so no queue's documents can
+// begin with this prefix.
 std::string presence_prefix(std::string_view sink) {
   return fmt::format("s3:{}:node=", sink);
 }

@@ -15,8 +15,8 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(Align, std::uint8_t, hour, day, none)
 enum class Layout : std::uint8_t { merged, per_partition };
 std::string_view name_of(Align align);    // `hour`, `day`, `none`
 std::string_view name_of(Layout layout);  // `merged`, `per-partition`
-std::optional<Align> parse_align(
-    std::string_view name);  // canonical names only; aliases belong to the settings
+// Both accept only the names that name_of() returns. Aliases belong to the settings.
+std::optional<Align> parse_align(std::string_view name);
 std::optional<Layout> parse_layout(std::string_view name);
 
 // Returns the length of an hour or a day in µs, or nullopt for Align::none.
@@ -70,8 +70,9 @@ std::vector<std::string> queue_prefixes(const LakePath& path);
 // after the maintenance window `generation`. `sha256` is of its content, in hex.
 std::string maintenance_key(const LakePath& path, std::uint64_t generation, std::string_view sha256,
                             std::string_view extension);
-// The object that shows how far the windows have got, once their manifests are being deleted. It sorts after
-// the data objects, so a listing of the newest ones finds it.
+// The marker that the sweep writes before it deletes manifests. It has the number of a committed window, and
+// so still shows how far the lake has got. It sorts after the data objects, so a listing of the newest ones
+// finds it.
 std::string maintained_key(const LakePath& path);
 // Returns whether `key` is a data object or a maintenance_key() of the queue that `beside` belongs to, under
 // any prefix.
@@ -93,10 +94,12 @@ std::string committed_key(std::string_view sink, std::string_view queue);
 std::string start_key(std::string_view sink, std::string_view queue);
 std::string continue_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
-// Shared by all sinks of the tenant.
+
+// The typed columns and the table policy of a queue are shared by all sinks of the tenant.
 std::string columns_key(std::string_view queue);
 inline constexpr std::string_view kTablePolicyPrefix = "table:";
 std::string table_policy_key(std::string_view queue);
+
 std::string maintenance_state_prefix(std::string_view sink);
 std::string maintenance_state_key(std::string_view sink, std::string_view queue);
 std::string first_start_key(std::string_view sink);
@@ -105,7 +108,7 @@ std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);
 // Records that the lake lacks: they left the log too early, or are older than the starting point of `latest`.
 enum class Loss : bool { removed, skipped };
-// Both keys start with the prefix.
+// The keys of the total and of the acknowledged count both start with this prefix.
 std::string loss_count_prefix(std::string_view sink, Loss kind = Loss::removed);
 std::string loss_total_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);
 std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);

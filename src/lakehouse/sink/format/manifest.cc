@@ -120,6 +120,7 @@ Status from_object_entry(ObjectEntry in, ManifestObject& out) {
     return corrupt_manifest("has an object with a partition but no offsets");
   if (in.partition) out.run = PartitionRun{*in.partition, *in.first_offset, *in.last_offset};
   if (in.footer_sha256) out.footer_sha256 = *in.footer_sha256;
+
   if (!in.statistics) return {};
   for (const auto& [id, bytes, nulls, lower, upper] : *in.statistics) {
     const int previous_id = out.statistics.empty() ? 0 : out.statistics.back().field_id;
@@ -170,6 +171,7 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   out.tenant = path.tenant;
   out.queue = path.queue;
   out.bounds = {intent.k, pointer.t_end, pointer.t_end};
+
   out.format = lake::name_of(lake::Format::parquet);
   out.compression = lake::name_of(lake::Codec::zstd);
   out.layout = name_of(Layout::merged);
@@ -179,8 +181,10 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   out.operation = intent.operation;
   out.inventory = intent.inventory;
   if (intent.operation == Operation::drop) return out;
+
   out.abandoned = pointer.abandoned;
-  // A window since the pass may have taken newer columns.
+  // The intent's columns apply only if they can follow the pointer's. An ordinary window may have committed
+  // newer columns since the pass read them.
   const auto changed = lake::parse_columns(intent.columns);
   out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
   out.misfits.resize(out.columns.size());
@@ -189,16 +193,24 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
 }
 
 std::string encode(const Manifest& manifest) {
-  ManifestDocument out{manifest.sink,           manifest.tenant,
-                       manifest.queue,          manifest.bounds.k,
-                       manifest.bounds.t_start, manifest.bounds.t_end,
-                       manifest.format,         manifest.compression,
-                       manifest.layout,         {},
-                       manifest.records,        manifest.bytes,
-                       manifest.partitions,     manifest.min_ts,
-                       manifest.max_ts};
+  ManifestDocument out{.sink = manifest.sink,
+                       .tenant = manifest.tenant,
+                       .queue = manifest.queue,
+                       .k = manifest.bounds.k,
+                       .t_start = manifest.bounds.t_start,
+                       .t_end = manifest.bounds.t_end,
+                       .format = manifest.format,
+                       .compression = manifest.compression,
+                       .layout = manifest.layout,
+                       .objects = {},
+                       .records = manifest.records,
+                       .bytes = manifest.bytes,
+                       .partitions = manifest.partitions,
+                       .min_ts = manifest.min_ts,
+                       .max_ts = manifest.max_ts};
   for (const ManifestObject& object : manifest.objects) out.objects.push_back(to_object_entry(object));
   out.lost = to_lost_entries(manifest.lost);
+
   if (manifest.operation != Operation::append) out.operation = manifest.operation;
   if (!manifest.inventory.empty()) out.inventory = manifest.inventory;
   if (!manifest.abandoned.empty()) out.abandoned = manifest.abandoned;
@@ -210,6 +222,7 @@ std::string encode(const Manifest& manifest) {
   }
   if (manifest.message_columns) out.message_columns = true;
   if (!manifest.previous.empty()) out.previous = manifest.previous;
+
   out.writer = manifest.writer;
   out.committed_at = iso_micros(manifest.committed_at_us / 1000 * 1000);
   return wire::to_json(out);
@@ -222,31 +235,34 @@ Result<Manifest> parse_manifest(std::string_view json) {
   if (!committed_at) return corrupt_manifest("has a committedAt that is not a UTC timestamp");
   const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
   if (!columns) return corrupt_manifest("has invalid columns: " + columns.error().what);
-  Manifest out{in->sink,
-               in->tenant.value_or(""),
-               in->queue,
-               {in->k, in->t_start, in->t_end},
-               in->format,
-               in->compression,
-               in->layout,
-               {},
-               in->records,
-               in->bytes,
-               in->partitions,
-               in->min_ts,
-               in->max_ts,
-               {},
-               in->previous.value_or(""),
-               in->writer,
-               *committed_at,
-               *columns};
+
+  Manifest out{.sink = in->sink,
+               .tenant = in->tenant.value_or(""),
+               .queue = in->queue,
+               .bounds = {.k = in->k, .t_start = in->t_start, .t_end = in->t_end},
+               .format = in->format,
+               .compression = in->compression,
+               .layout = in->layout,
+               .objects = {},
+               .records = in->records,
+               .bytes = in->bytes,
+               .partitions = in->partitions,
+               .min_ts = in->min_ts,
+               .max_ts = in->max_ts,
+               .lost = {},
+               .previous = in->previous.value_or(""),
+               .writer = in->writer,
+               .committed_at_us = *committed_at,
+               .columns = *columns};
   out.message_columns = in->message_columns.value_or(false);
   if (in->misfits && !out.columns.empty()) out.misfits = *std::move(in->misfits);
   if (out.misfits.size() != out.columns.size()) return corrupt_manifest("lacks the misfits of a column");
+
   out.objects.reserve(in->objects.size());
   for (ObjectEntry& entry : in->objects)
     if (auto status = from_object_entry(std::move(entry), out.objects.emplace_back()); !status)
       return status.error();
+
   out.operation = in->operation.value_or(Operation::append);
   out.inventory = in->inventory.value_or("");
   if (in->abandoned) out.abandoned = *in->abandoned;
@@ -260,11 +276,13 @@ Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json) 
   constexpr std::string_view kSidecar = "/_queen";
   auto manifest = parse_manifest(json);
   if (!manifest) return manifest;
+
   // `key` is `<prefix>/_queen<queue>/windows/<k>.json`, where <queue> is `/tenant=…/queue=…`.
   const std::string_view root = key.substr(0, key.rfind("/windows/"));
   const std::size_t sidecar = root.rfind(kSidecar);
   if (sidecar == std::string_view::npos) return Error{Errc::corrupt, "this is not the key of a manifest"};
   const std::string_view queue = root.substr(sidecar + kSidecar.size());
+
   const std::string folder = fmt::format("{}{}/", root.substr(0, sidecar), queue);
   for (const ManifestObject& object : manifest->objects) {
     if (!object.key.starts_with(folder) || is_relative_key(object.key))
@@ -273,6 +291,7 @@ Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json) 
   }
   if (!manifest->inventory.empty() && !is_data_key_of(key, manifest->inventory))
     return foreign_key(manifest->inventory);
+
   const std::string& previous = manifest->previous;
   const std::string ending = fmt::format("{}{}/windows/{:010}.json", kSidecar, queue, manifest->bounds.k - 1);
   if (!previous.empty() && (!previous.ends_with(ending) || is_relative_key(previous)))
@@ -333,12 +352,12 @@ Result<FilePage> parse_page(std::string_view key, std::string_view json) {
   FilePage out;
   for (LiveFileEntry& entry : in->files) {
     if (!is_data_key_of(key, entry.object.key)) return foreign_key(entry.object.key);
-    out.files.push_back({{},
-                         entry.min_ts,
-                         entry.max_ts,
-                         entry.columns_hash,
-                         entry.decoded_through,
-                         entry.decoded_source.value_or("")});
+    out.files.push_back({.object = {},
+                         .min_ts = entry.min_ts,
+                         .max_ts = entry.max_ts,
+                         .columns_hash = entry.columns_hash,
+                         .decoded_through = entry.decoded_through,
+                         .decoded_source = entry.decoded_source.value_or("")});
     if (auto status = from_object_entry(std::move(entry.object), out.files.back().object); !status)
       return status.error();
   }

@@ -42,12 +42,14 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
+
   lake::WriterOptions options{lake::IdentityColumns{format.identity_columns}};
-  // The decoder sees the object grow only by whole row groups.
+  // The decoder limits the object's size, but sees it grow only by whole row groups. So those are kept small.
   if (format.decoding) options.row_group_bytes = format.decoding->json_bytes_max;
   const auto writer =
       lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns,
                         lake::MessageColumns{format.message_columns}, options);
+
   const bool merged = format.layout == Layout::merged;
   const std::size_t first = merged ? 0 : index;
   const std::size_t end = merged ? plan.partitions.size() : index + 1;
@@ -81,6 +83,7 @@ Status add_statistics(ManifestObject& entry, BytesView object) {
   auto statistics = lake::read_statistics(object);
   if (!statistics) return std::move(statistics).error();
   entry.statistics = std::move(statistics->columns);
+
   // The identity columns are not in the table's schema.
   const std::size_t identity_columns =
       std::erase_if(entry.statistics, [](const lake::ColumnStatistics& column) {
@@ -88,7 +91,9 @@ Status add_statistics(ManifestObject& entry, BytesView object) {
       });
   if (identity_columns > 0)
     entry.footer_sha256 = s3::sha256_hex(object.substr(object.size() - *lake::footer_bytes(object)));
-  // The first bytes of a JSON document prune nothing, and payloads do not belong in metadata.
+
+  // The payload gets no bounds. The first bytes of a JSON document help no query to skip a file, and payloads
+  // do not belong in metadata.
   for (lake::ColumnStatistics& column : entry.statistics)
     if (column.field_id == lake::kPayloadFieldId) column.lower_bound = column.upper_bound = std::nullopt;
   return {};
@@ -104,11 +109,13 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
   manifest.format = std::string(lake::name_of(format.kind.format));
   manifest.compression = std::string(lake::name_of(format.kind.codec));
   manifest.layout = std::string(name_of(format.layout));
+
   manifest.partitions = plan.partitions.size();
   for (const PlannedPartition& partition : plan.partitions) {
     widen(manifest, partition.records.front().ts);
     widen(manifest, partition.records.back().ts);
   }
+
   manifest.lost = plan.lost;
   manifest.columns = format.columns;
   manifest.message_columns = format.message_columns;

@@ -37,7 +37,7 @@ struct BuiltObject {
 // Returns 1 for the merged layout, otherwise the number of partitions. Objects are built one at a time to
 // bound memory use.
 std::size_t object_count(const WindowPlan& plan, Layout layout);
-// Returns whether any record of the window does.
+// Returns whether any record of the window needs the message columns.
 bool needs_message_columns(const WindowPlan& plan);
 
 // Determines an object's key and encoding.

@@ -16,7 +16,8 @@ std::uint32_t prefix_bits(std::uint32_t level) {
   return level < 2 ? 0 : 3 * (level - 1);
 }
 
-// Differences wrap around, so every value has an encoding.
+// Encodes `extent` as differences from `previous`. They are unsigned and wrap around, so every value has an
+// encoding.
 void append_extent(Bytes& out, const Extent& extent, Extent previous) {
   append_varint(out, extent.hash - previous.hash);
   if (extent.hash != previous.hash) previous = {};

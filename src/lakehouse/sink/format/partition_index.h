@@ -39,7 +39,7 @@ struct IndexSegment {
   std::vector<std::uint64_t> block_ends = {};  // in bytes; the blocks divide its hashes evenly
 
   static std::uint64_t prefix_of(std::uint64_t hash, std::uint32_t at_level);
-  // The other methods require it.
+  // Checks a segment that was read from the bucket. The methods below require a valid one.
   bool valid() const;
   bool covers(std::uint64_t hash) const { return prefix_of(hash, level) == prefix; }
   std::size_t block_of(std::uint64_t hash) const;
@@ -51,8 +51,8 @@ BOOST_DESCRIBE_STRUCT(IndexSegment, (), (level, prefix, key, max_ts, block_ends)
 
 struct PartitionIndex {
   static constexpr bool kAllRequired = true;
-  std::int64_t before = 0;             // µs; it has the records that are older
-  std::vector<TimeSpan> skipped = {};  // but not those of these times, whose files were unreadable
+  std::int64_t before = 0;             // µs; the index has all older records
+  std::vector<TimeSpan> skipped = {};  // times that are not indexed, because a file was unreadable
   // A slice is a run of files that is cheap to search: of one hour, and about one merged file.
   std::uint64_t slice = 1, slice_bytes = 0;
   std::vector<IndexSegment> segments = {};

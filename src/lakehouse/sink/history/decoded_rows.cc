@@ -15,7 +15,8 @@ std::size_t text_bytes_of(const query::Message& message) {
   return message.transaction_id.size() + message.producer_sub.value_or("").size() + message.payload.size();
 }
 
-// `buffer` has the capacity, so its earlier views stay valid.
+// Copies the message's strings into `buffer`, and points the message at the copies. The buffer must have the
+// capacity for them, so that earlier views into it stay valid.
 void move_texts(query::Message& message, Bytes& buffer) {
   const auto copy = [&buffer](std::string_view& view) {
     buffer.append(view);
@@ -38,7 +39,8 @@ std::optional<Uuid> stored_uuid(BytesView bytes) {
   return Uuid{ByteReader(bytes).array<sizeof(Uuid)>()};
 }
 
-// For a record without identity columns: a UUID of version 8 (RFC 9562) that every read repeats.
+// Makes up a message id for a record without identity columns: a UUID of version 8 (RFC 9562) that is the
+// same for every read.
 Uuid substitute_id(const lake::Record& record) {
   Uuid id =
       *stored_uuid(xxh3_128(fmt::format("{} {} {}", record.ts, record.offset, record.partition)).view());
@@ -81,6 +83,7 @@ Result<bool> DecodedRows::decode(FunctionRef<Result<const lake::Record*>()> next
       messages.shrink_to_fit();
       return true;
     }
+
     const lake::Record& record = **read;
     const int order = messages.empty() ? 1 : record.partition.compare(runs_.back().partition);
     if (order < 0 || (order == 0 && record.ts < messages.back().ts_us) || !is_deliverable(record))
@@ -89,6 +92,7 @@ Result<bool> DecodedRows::decode(FunctionRef<Result<const lake::Record*>()> next
       runs_.push_back({std::string(record.partition), messages.size()});
       bytes_ += 2 * sizeof(Run) + record.partition.size();
     }
+
     query::Message& message = messages.emplace_back(delivered_form(record));
     const std::uint64_t bytes = text_bytes_of(message);
     if (buffer_ == nullptr || buffer_->capacity() - buffer_->size() < bytes) {

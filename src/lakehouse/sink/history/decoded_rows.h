@@ -16,9 +16,9 @@ class DecodedRows {
     std::size_t begin = 0, end = 0;
   };
 
-  // Adds untrusted records until it has grown by `step_bytes`, or `next` returns null. Returns true in the
-  // second case; only then may the rows be read. Responses embed payloads as they are, so it accepts only
-  // what a push does. Errors: those of `next`, corrupt.
+  // Adds untrusted records until the rows have grown by `step_bytes`, or `next` returns null. Returns true in
+  // the second case; only then may the rows be read. Responses embed payloads as they are, so a record is
+  // rejected unless a push would have accepted it. Errors: those of `next`, corrupt.
   Result<bool> decode(FunctionRef<Result<const lake::Record*>()> next, std::uint64_t step_bytes);
 
   // In name order; never empty.

@@ -12,19 +12,23 @@ namespace {
 
 constexpr std::int64_t kLakeCallUs = 15 * kSecondUs, kLakeRequestUs = 10 * kSecondUs;
 constexpr std::uint64_t kWholeObjectBytes = 256 << 10;
-// Of a file without a hash of its footer. A merge rewrites the larger ones with a hash.
+// A file without a hash of its footer is downloaded whole up to this size, so that its SHA-256 can be
+// checked. A merge rewrites larger files with such a hash.
 constexpr std::uint64_t kWholeUnhashedBytes = 1 << 20;
 constexpr std::uint64_t kReadAheadBytesMax = 8 << 20;
 constexpr std::size_t kSearchedFilesMax = 32'768;
-constexpr std::uint64_t kTurnBytes = 1 << 20;  // are hashed or decoded in one turn
+constexpr std::uint64_t kTurnBytes = 1 << 20;  // hashed or decoded in one turn
 
-// Each type of value has its own numbers, because a forged inventory may use one key for several.
+// A cached value is named by an object's key and one of these numbers. Each type of value has its own,
+// because a forged inventory may use one key for several types, and a value must not be read as another type.
 constexpr std::uint64_t kRootPart = 0, kPagePart = 1, kTextPart = 2, kWindowsPart = 3, kLayoutPart = 4,
                         kBlockParts = 1ULL << 32, kRangeParts = 2ULL << 32, kRowsParts = 3ULL << 32;
 
 using GetOutcome = s3::Outcome<std::optional<Bytes>>;
 
-// The timer owns the waiting coroutine, because a client must not be destroyed from its own callback.
+// Returns a callback for the bucket's client that completes `done`, unless a timeout does so first. The
+// timer, not the callback, owns the waiting coroutine. The coroutine may have the last reference to the
+// client, which must not be destroyed from its own callback.
 UniqueFunction<void(GetOutcome)> with_timeout(Executor& executor, Completer<GetOutcome> done) {
   const auto waiting = std::make_shared<Completer<GetOutcome>>(std::move(done));
   executor.post_after(kLakeRequestUs, [waiting] {
@@ -102,12 +106,14 @@ Task<Cached<void>> LakeView::load_once(std::string name, const std::string& key,
     co_await next_turn();
     co_return shared;
   }
+
   Result<Loaded> loaded;
   try {
     loaded = co_await load;
   } catch (const std::exception& thrown) {
     loaded = Error{Errc::unavailable, thrown.what()};
   }
+
   Cached<void> out;
   if (loaded) {
     out = keep(name, std::move(loaded->value), loaded->bytes);
@@ -119,6 +125,7 @@ Task<Cached<void>> LakeView::load_once(std::string name, const std::string& key,
                                   code == Errc::full ? "; raise QUEEN_S3_READ_CACHE_MB" : "")};
     if (code == Errc::corrupt || code == Errc::full) out = keep(name, out, out.error().what.size());
   }
+
   cache_.loading.erase(flight);
   for (auto& other : others) other(out);
   co_return out;
@@ -140,6 +147,7 @@ Task<Result<LakeView::Download>> LakeView::get(const std::string& key, std::opti
   if (const Status in_time = check_deadline(); !in_time) co_return in_time.error();
   const std::uint64_t known_bytes = range ? range->bytes : 0;
   if (const Status admitted = cache_.admit(*tenant_, known_bytes); !admitted) co_return admitted.error();
+
   Download out{{}, charge(known_bytes)};
   ++requests_;
   ++traffic.requests;
@@ -155,6 +163,7 @@ Task<Result<LakeView::Download>> LakeView::get(const std::string& key, std::opti
     co_return error;
   }
   if (!*got.value) co_return Error{Errc::not_found, "no such key"};
+
   out.bytes = std::move(**got.value);
   out.bytes.shrink_to_fit();  // the size is charged, and a download's buffer grows by doubling
   out.charge.resize(out.bytes.size());
@@ -195,6 +204,7 @@ Task<Status> LakeView::open(std::string queue, std::string pointer) {
   if (!pointer_.manifest.ends_with(own.substr(lake_->settings().prefix.size())) || pointer_.t_end < 0 ||
       (!pointer_.inventory.empty() && !is_data_key_of(own, pointer_.inventory)))
     co_return Error{Errc::corrupt, "the commit pointer is not of this queue"};
+
   if (pointer_.inventory.empty()) co_return Status();
   auto root = co_await cached<Inventory>(pointer_.inventory, kRootPart,
                                          load_json(pointer_.inventory, parse_inventory));
@@ -216,14 +226,17 @@ LakeView::Load LakeView::load_windows() {
     const auto json = co_await cached<std::optional<Bytes>>(key, kTextPart, load_json(key, unparsed));
     if (!json) co_return json.error();
     auto older = windows.read(**json);
-    // The error replaces the text, which would otherwise be parsed for each read and never downloaded again.
+    // If the manifest is corrupt, the error replaces its text in the cache. The text would otherwise be
+    // parsed for each read, and never be downloaded again.
     if (!older)
       co_return keep(value_name(*tenant_, key, kTextPart), older.error(), older.error().what.size()).error();
+
     bytes += 2 * (**json)->size();
     if (bytes > value_bytes_max()) co_return Error{Errc::full, "too many windows wait for maintenance"};
     held.resize(bytes);
     if (const Status admitted = cache_.admit(*tenant_, 0); !admitted) co_return admitted.error();
     if (bytes / kTurnBytes != (bytes - 2 * (**json)->size()) / kTurnBytes) co_await next_turn();
+
     std::move(older->files.rbegin(), older->files.rend(), std::back_inserter(all.files));
     std::ranges::move(older->lost, std::back_inserter(all.lost));
   }
@@ -298,6 +311,7 @@ Task<Result<Extents>> LakeView::extents(std::string_view partition, TimeSpan tim
     if (out.size() > 2 * kSegmentExtentsMax)
       co_return Error{Errc::corrupt, segment.key + " has too many extents"};
   }
+
   std::erase_if(out, [&](const Extent& one) {
     return !one.times.overlaps(times) || (abandoned(one.times.from) && abandoned(one.times.to));
   });
@@ -320,15 +334,17 @@ LakeView::Load LakeView::load_layout(const LiveFile& file) {
     tail = co_await get(object.key, s3::ByteRange{object.bytes - size, size}, traffic);
   }
   if (!tail) co_return tail.error();
+
   if (whole) {
     const std::string sha256 = co_await sha256_hex(tail->bytes);
     if (sha256 != object.sha256) co_return Error{Errc::corrupt, "its SHA-256 differs from the manifest's"};
   }
-  // Wrong bounds would hide records.
+  // The footer is checked against its hash, because wrong bounds in it would hide records without any error.
   const BytesView footer =
       BytesView(tail->bytes).substr(size - std::min(size, lake::footer_bytes(tail->bytes).value_or(0)));
   if (!object.footer_sha256.empty() && s3::sha256_hex(footer) != object.footer_sha256)
     co_return Error{Errc::corrupt, "the SHA-256 of its footer differs from the manifest's"};
+
   Result<std::vector<lake::RowGroup>> groups = std::vector<lake::RowGroup>(1);
   if (file.parquet()) {
     if (const Status fits = lake::check_footer_memory(tail->bytes, 16 * footer_bytes_max); !fits)
@@ -336,6 +352,7 @@ LakeView::Load LakeView::load_layout(const LiveFile& file) {
     groups = lake::read_row_groups(tail->bytes, object.bytes);
   }
   if (!groups) co_return groups.error();
+
   constexpr std::uint64_t kGroupBytes = 1024;
   const std::uint64_t bytes = groups->size() * kGroupBytes + (whole ? size : 0);
   FileLayout out{*std::move(groups), whole ? std::make_shared<const Bytes>(std::move(tail->bytes)) : nullptr};
@@ -376,11 +393,13 @@ LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layou
     if (const Status taken = scan.supply(layout.whole); !taken) co_return taken.error();
     co_return co_await decode_rows(scan);
   }
+
   const std::string& key = file.object.key;
   const lake::RowGroup& group = layout.groups[index];
   if (group.decoded_bytes > value_bytes_max())
     co_return Error{Errc::full, fmt::format("a row group of {} bytes is more than half of the cache",
                                             group.decoded_bytes)};
+
   const std::size_t ahead = bounds().read_ahead_groups;
   const std::size_t first = index - index % ahead;
   const lake::RowGroup& last = layout.groups[std::min(first + ahead, layout.groups.size()) - 1];
@@ -401,11 +420,12 @@ LakeView::Load LakeView::load_rows(const LiveFile& file, const FileLayout& layou
     downloaded = std::move(bytes->charge);
   }
   if (!stored) co_return stored.error();
+
   const BytesView pages = BytesView(**stored).substr(group.position - range.position, group.bytes);
   const auto cursor = lake::open_row_group(group, pages, value_bytes_max());
   Result<Loaded> rows = cursor ? Result<Loaded>() : Result<Loaded>(cursor.error());
   if (cursor) rows = co_await decode_rows(**cursor);
-  // The object may be restored, and then its bytes must be downloaded again.
+  // Corrupt bytes are evicted from the cache, so that they are downloaded again if the object is restored.
   if (!rows && rows.error().code == Errc::corrupt)
     cache_.values.erase(owner(), value_name(*tenant_, key, kRangeParts + first));
   co_return rows;

@@ -30,7 +30,7 @@ class LakeView {
 
   // The part of `times` that is committed and has not expired.
   TimeSpan live(TimeSpan times) const { return times.within({pointer_.expired_before, pointer_.t_end - 1}); }
-  // Older records were mirrored, but the lists of their files are lost.
+  // Records before this time were mirrored, but the lists of their files are lost.
   std::int64_t omitted_before() const { return root_->omitted_before; }
   // Whether a record of this time was pushed after a backup from which the node was then restored.
   bool abandoned(std::int64_t ts) const;
@@ -91,10 +91,11 @@ class LakeView {
   Load decode_rows(Records& records);
   Task<std::string> sha256_hex(BytesView bytes);
 
-  // The page after those of the inventory has the later windows.
+  // Pages are numbered as in the inventory. One more, at the end, has the files of the windows after it.
   TimeSpan times_of_page(std::size_t index) const;
   Task<Cached<FilePage>> page(std::size_t index);
-  // A call that finds everything in the cache still lets others run, and unwinds its stack.
+  // Returns true for every 128th lookup. A call that finds everything in the cache never waits, so it must
+  // end its turn now and then, to let others run and to unwind its stack.
   bool ends_turn() { return ++lookups_ % 128 == 0; }
   std::uint64_t value_bytes_max() const { return cache_.bytes_max / 2; }
 

@@ -42,7 +42,7 @@ struct PartitionWalk {
     const auto wanted = [this](const query::Message& one) {
       return one.offset >= from && !view.abandoned(one.ts_us);
     };
-    // Offsets are nearly always consecutive.
+    // Offsets are nearly always consecutive, so the position of `from` is computed before it is searched for.
     const std::uint64_t guess = run.empty() ? 0 : from - run.front().offset;
     if (guess < run.size() && run[guess].offset == from && wanted(run[guess])) return run.subspan(guess);
     return {std::ranges::find_if(run, wanted), run.end()};
@@ -55,13 +55,16 @@ struct PartitionWalk {
     std::vector<std::size_t> groups;
     for (std::size_t i = 0; i < (*layout)->groups.size(); ++i)
       if (may_be_in((*layout)->groups[i])) groups.push_back(i);
-    // Bounds are truncated, so names with a long common prefix are found by a binary search of the records.
+
+    // The name bounds of a row group are truncated, so they cannot tell long names with a common prefix
+    // apart. For such a name, the first row group is found by a binary search of the decoded records.
     std::size_t low = 0, high = partition.size() + 4 > lake::kBoundBytesMax ? groups.size() : 0;
     while (low < groups.size()) {
       const bool searching = low < high;
       const std::size_t at = searching ? (low + high) / 2 : low;
       const auto rows = co_await view.rows(file, **layout, groups[at]);
       if (!rows) co_return rows.error();
+
       const std::string_view last = (*rows)->runs().back().partition;
       if (searching && last >= partition) {
         high = at;
@@ -104,6 +107,7 @@ class RangeReader {
       co_await when_all(std::move(lookups));
     }
     co_await take_steps();
+
     std::vector<Result<query::LakeMessages>> out;
     for (Read& read : reads_) {
       co_await read_until_found(read);
@@ -136,12 +140,14 @@ class RangeReader {
     Extent extent;
   };
 
+  // Adds a step for each extent that may have messages of `read`, up to its share of `planned_extents`.
   Task<void> plan(Read& read) {
     const TimeSpan times = view_.live(read.range.times);
     Result<Extents> extents =
         Extents{{0, read.range.located.value_or(times), read.next(), read.end() - 1, 1}};
     if (!read.range.located && !times.empty()) extents = co_await view_.extents(read.range.partition, times);
     if (!extents) read.error = extents.error();
+
     std::size_t left = view_.bounds().planned_extents / reads_.size() + 1;
     std::uint64_t slice = 0;
     std::size_t i = std::exchange(read.unplanned, std::nullopt).value();
@@ -159,8 +165,9 @@ class RangeReader {
     }
   }
 
-  // An extent can have the offset only in rows that a restore has abandoned. So nothing is known to be
-  // missing until every extent has been tried.
+  // Plans and reads further extents until the read has a message. An extent may have the wanted offset only
+  // in rows that a restore has abandoned, so nothing is known to be missing until every extent has been
+  // tried.
   Task<void> read_until_found(Read& read) {
     while (read.empty() && read.unplanned && !read.done() && bytes_ < bytes_max_) {
       co_await plan(read);
@@ -177,6 +184,7 @@ class RangeReader {
       const Extent& extent = steps_[i].extent;
       if (!read.done() && extent.first > read.next()) read.found = extent.first;
       if (read.done()) continue;
+
       if (i >= prefetched && count_ > 0 && view_.requests() > 0) prefetched = co_await prefetch(i);
       PartitionWalk walk{view_, read.range.partition, extent.times, read.next(),
                          [&](auto messages) { return take(read, messages) && read.next() <= extent.last; }};
@@ -206,7 +214,7 @@ class RangeReader {
       loads.push_back(
           walk_partition({view_, read.range.partition, extent.times, first, [](auto) { return false; }}));
     }
-    if (loads.size() > 1) co_await when_all(std::move(loads));  // the step itself reports an error
+    if (loads.size() > 1) co_await when_all(std::move(loads));  // errors are reported later, by the steps
     co_return i;
   }
 
@@ -229,13 +237,15 @@ class RangeReader {
       count_ += count;
       messages = messages.subspan(std::max<std::size_t>(count, 1));
     }
+
     if (read.bytes >= read.range.bytes_max) read.full = true;
     if (read.bytes >= kBulkBytes) view_.read_ahead = true;
     return !read.done();
   }
 
-  // The first offset is in no file. That is a loss, unless it precedes all that the lake has or has lost, and
-  // either the reader is new or the start was removed on purpose.
+  // Handles a read whose first offset is in no file. Normally that is a loss, and an error. But the read
+  // moves on to the first offset that the lake has or reports as lost, if that is later and either the read
+  // asked for offset 0 or the start of the partition was removed on purpose.
   Task<void> explain_gap(Read& read) {
     const auto first = co_await find_first(view_, read.range);
     const bool removed = view_.live(read.range.times).from > read.range.created_at;
@@ -249,6 +259,7 @@ class RangeReader {
       co_await read_until_found(read);
     }
     if (!read.empty() || read.error) co_return;
+
     const std::uint64_t end = std::clamp(read.found.value_or(UINT64_MAX), read.next(), read.range.end);
     read.error = Error{Errc::not_found, fmt::format("offsets {} to {} are lost; continue at offset {}",
                                                     read.next(), end - 1, end)};
@@ -282,6 +293,7 @@ Task<Result<query::LakeOffset>> find_first(LakeView& view, const query::LakeRang
   const auto consider = [&out](std::uint64_t offset, std::int64_t ts) {
     if (offset <= out.offset) out = {offset, ts};
   };
+
   const auto extents = co_await view.extents(range.partition, times);
   if (!extents) co_return extents.error();
   bool found = false;
@@ -300,6 +312,7 @@ Task<Result<query::LakeOffset>> find_first(LakeView& view, const query::LakeRang
     const Status walked = co_await walk_partition(std::move(walk));
     if (!walked) co_return walked.error();
   }
+
   if (out.offset == 0) co_return out;
   if (times.from < view.omitted_before())
     co_return Error{

@@ -7,11 +7,13 @@
 namespace queen::sink {
 
 Status ReadCache::admit(const TenantReads& tenant, std::uint64_t more) const {
-  // The largest row group takes half of the cache when it is stored, and half when it is decoded.
+  // The limit is above the size of the cache, because the largest row group takes half of that size as it is
+  // stored, and half again when it is decoded.
   const std::uint64_t limit = std::max<std::uint64_t>(bytes_max + bytes_max / 4, 32 * kMiB);
   const auto in_use = [this](const broker::HeldAccount& account) {
     return static_cast<std::uint64_t>(account.lake_bytes) - values.cost(account.tenant);
   };
+
   const std::uint64_t wanted = in_use(*tenant.account) + more;
   std::uint64_t total = wanted, readers = 1;
   for (const auto& [name, other] : tenants) {
@@ -19,6 +21,7 @@ Status ReadCache::admit(const TenantReads& tenant, std::uint64_t more) const {
     total += bytes;
     if (bytes > 0) ++readers;
   }
+
   if (total <= limit || wanted <= limit / readers) return {};
   return Error{Errc::busy,
                fmt::format("the tenant's reads in progress need more than their share of memory, {} bytes; "

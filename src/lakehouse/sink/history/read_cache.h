@@ -52,7 +52,7 @@ struct TenantReads {
   const std::uint64_t id;                              // starts the names of those values
   const std::weak_ptr<TenantLake> lake;
   AsyncSemaphore calls, requests;
-  AsyncSemaphore decoding;  // of one row group, whose size is known only afterwards
+  AsyncSemaphore decoding;  // one row group at a time, because its size is known only afterwards
 };
 
 // No key of a lake gets a second content, so no value is ever invalidated.
@@ -73,8 +73,8 @@ struct ReadCache {
   // Returns how much the tenant may have in the cache: what its account leaves, and nothing once its sink or
   // replica is gone. Takes the store's lock.
   std::uint64_t share_of(const TenantReads& tenant) const;
-  // Evicts what exceeds that share, and goes on doing so for all tenants every second, as their accounts
-  // fill.
+  // Evicts the tenant's values beyond share_of(). Repeats that for all tenants every second, because a share
+  // shrinks as the tenant's account fills.
   void trim(const TenantReads& tenant);
 
   Executor& executor;
@@ -82,10 +82,12 @@ struct ReadCache {
   FairPool turns{executor};
   FairCache<const Entry> values{bytes_max};
   std::map<std::string, std::shared_ptr<TenantReads>> tenants = {};  // a call may outlive its entry
-  // By the name of the value, with those who wait for it too.
+  // The values that are being loaded, by name, each with the other calls that wait for it.
   std::map<std::string, std::vector<Completer<Cached<void>>>*> loading = {};
   Traffic index = {}, data = {};
-  std::shared_ptr<const bool> trim_timer = {};  // set while one is pending, which must not outlive this
+  // Set while the timer of trim() is pending. The timer holds it weakly, and does nothing if the cache is
+  // gone.
+  std::shared_ptr<const bool> trim_timer = {};
 };
 
 }  // namespace queen::sink

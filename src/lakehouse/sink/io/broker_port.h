@@ -93,7 +93,8 @@ struct ChangedPage {
   std::vector<ChangedRow> partitions;
   std::optional<std::string> next;                    // unset on the last page
   std::optional<std::int64_t> queue_created_at = {};  // µs; if requested and the queue exists
-  // Read after the rows, with the last page or kErrorUnknown, so that a pass misses no partition.
+  // Only the last page of a pass, or one with kErrorUnknown, has tombstones. They are read after the
+  // partitions, so that a partition which is deleted during the pass is not missed.
   std::vector<Tombstone> tombstones = {};
   bool more_tombstones = false;
 };
@@ -123,12 +124,13 @@ class BrokerPort {
   virtual void list_queues(CallDone<std::vector<std::string>> done) = 0;
   // Null for a broker that erases nothing. It lives as long as this port.
   virtual ErasurePort* erasures() { return nullptr; }
-  // Returns at once whether the queue has this option in the applied state.
+  // Returns at once whether the queue has the option readBeyondRetention in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
   // Returns at once how many records the queue has in the bases of a compacted topic, where no fetch of a
   // sink finds them.
   virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }
-  // Returns at once why the data version of the cluster does not allow decoded values yet.
+  // Returns at once why the data version of the cluster does not allow decoded values yet; nullopt if it
+  // does.
   virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }
   // Returns at once whether every node can read compressed table metadata.
   virtual bool reads_gzip_metadata() const { return true; }

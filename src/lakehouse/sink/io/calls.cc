@@ -140,7 +140,7 @@ std::string format_error(std::string_view what, const CallError& error) {
 }
 
 std::string format_error(std::string_view what, const s3::S3Error& error) {
-  // The message of a request already begins with "<operation> of <key>".
+  // The message of a failed request usually begins with "<operation> of <key>", and then needs no prefix.
   const std::string_view key = what.substr(std::min(what.find(' '), what.size()));
   if (!key.empty() && error.message.find(fmt::format(" of{} in bucket ", key)) != std::string::npos)
     return error.message;

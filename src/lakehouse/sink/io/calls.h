@@ -26,7 +26,7 @@ class BrokerCalls {
   Task<CallOutcome<FetchResponse>> fetch(std::string queue, std::vector<FetchRequest> requests);
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);
-  // For an operation that is not `required`.
+  // Runs a single operation. It must not be `required`, because the result cannot show a rolled-back batch.
   Task<CallOutcome<machine::KvOpOutcome>> kv_one(machine::KvOp op);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
   // Null if the broker erases nothing; erase() must then not be called.
@@ -36,7 +36,7 @@ class BrokerCalls {
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
-  // Both came with the same data version.
+  // Checkpoints with parts and compressed table metadata were introduced by the same data version.
   bool reads_checkpoint_parts() const { return reads_gzip_metadata(); }
   Executor& executor() { return executor_; }
 

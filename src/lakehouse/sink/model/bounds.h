@@ -9,11 +9,13 @@
 namespace queen::sink {
 
 struct Bounds {
+  // Each comment says what is counted, and what happens when the bound is reached.
+
   // Partitions in a page of discovery. Another page is requested.
   Bound<std::uint32_t> discovery_page{1'000, AtLeast{1}};
   // Partitions in a fetch. Another fetch has the others.
   Bound<std::size_t> fetch_entries{1'024, AtLeast{1}};
-  // Bytes that it reads from one partition, unless one append is larger. Another fetch has the rest.
+  // Bytes that a fetch reads from one partition, unless one append is larger. Another fetch has the rest.
   Bound<std::uint64_t> fetch_entry_bytes{1 << 20, AtLeast{4'096}};
   // Partitions that the engine keeps by name; see WindowEngine::limit_named_partitions().
   Bound<std::size_t> named_partitions{1'024, AtLeast{1}};
@@ -41,8 +43,9 @@ struct Bounds {
 
   // Files and lost ranges in a page of the inventory. Another page is begun.
   Bound<std::size_t> page_entries{256, AtLeast{1}};
-  // New windows or files that the inventory may lack. It is then written, even if no job has changed it.
-  // The window that writes it is new itself, so with 1 it would be written for ever.
+  // New windows or files that the inventory may lack. The inventory is then written, even if no job has
+  // changed it. The window that writes it counts as a new one, so with a bound of 1 it would be written for
+  // ever.
   Bound<std::size_t> unsummarized_entries{32, AtLeast{2}};
   // Files that a pass of maintenance removes, which bounds its commit. The next pass goes on.
   Bound<std::size_t> removed_files{2'048, AtLeast{2}};
@@ -57,20 +60,20 @@ struct Bounds {
 
   // Files that a pass adds to the partition index, plus the other outputs of a merge. The next pass goes on.
   Bound<std::uint64_t> indexed_files{4'096, AtLeast{1}};
-  // Their bytes. Likewise.
+  // Bytes of the files that a pass adds to the partition index. The next pass goes on.
   Bound<std::uint64_t> indexed_bytes{1 << 30, AtLeast{1}};
   // Bytes of files in a slice of the index, within which a partition's extents are joined. Another is begun.
   Bound<std::uint64_t> slice_bytes{64 << 20, AtLeast{1}};
 
   // Row groups in a step of a scan of the lake. The next step resumes there.
   Bound<std::size_t> scan_groups{32, AtLeast{1}};
-  // Partitions that it finds, plus the rest of a row group. Likewise.
+  // Partitions that a step of a scan finds, plus the rest of a row group. The next step resumes there.
   Bound<std::size_t> scan_runs{16'384, AtLeast{1}};
-  // Bytes that it decodes, plus the rest of a row group. Likewise.
+  // Bytes that a step of a scan decodes, plus the rest of a row group. The next step resumes there.
   Bound<std::uint64_t> scan_bytes{32 << 20, AtLeast{1}};
   // Extents that a read plans, shared among its ranges; each gets at least one. It returns what those hold.
   Bound<std::size_t> planned_extents{65'536, AtLeast{0}};
-  // Lookups and loads that it runs together. The next ones wait for them.
+  // Lookups and loads that a read runs together. The next ones wait for them.
   Bound<std::size_t> concurrent_lookups{8, AtLeast{1}};
   // Row groups that one request fetches when it reads ahead. Another request fetches the next ones.
   Bound<std::size_t> read_ahead_groups{8, AtLeast{1}};

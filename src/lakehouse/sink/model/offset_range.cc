@@ -26,6 +26,7 @@ void append_ranges(OffsetRanges& ranges, const OffsetRanges& more) {
 OffsetRanges subtract(const OffsetRanges& ranges, const OffsetRanges& removed) {
   std::map<std::string_view, std::multimap<std::uint64_t, const OffsetRange*>> sorted;
   for (const OffsetRange& range : removed) sorted[range.partition].emplace(range.from, &range);
+
   OffsetRanges out;
   for (const OffsetRange& range : ranges) {
     std::uint64_t next = range.from;

@@ -81,14 +81,14 @@ void RecordList::add_block(std::span<const RecordView> records, std::size_t byte
   for (const RecordView& record : records) {
     const auto size = [](std::string_view text) { return static_cast<std::uint16_t>(text.size()); };
     const lake::Identity& ids = record.identity;
-    const RecordHeader head{record.offset,
-                            record.ts,
-                            static_cast<std::uint32_t>(record.transaction_id.size()),
-                            static_cast<std::uint32_t>(record.payload.size()),
-                            size(ids.message_id),
-                            size(ids.trace_id),
-                            size(ids.producer),
-                            size(ids.incarnation)};
+    const RecordHeader head{.offset = record.offset,
+                            .ts = record.ts,
+                            .id_bytes = static_cast<std::uint32_t>(record.transaction_id.size()),
+                            .payload_bytes = static_cast<std::uint32_t>(record.payload.size()),
+                            .message_id_bytes = size(ids.message_id),
+                            .trace_id_bytes = size(ids.trace_id),
+                            .producer_bytes = size(ids.producer),
+                            .incarnation_bytes = size(ids.incarnation)};
     block.bytes.append(reinterpret_cast<const char*>(&head), sizeof head);
     for (const std::string_view text : texts_of(record)) block.bytes.append(text);
     block.weight += weight_of("", record);
@@ -107,6 +107,7 @@ RecordList RecordList::split_off(Iterator from) {
     std::swap(blocks_, tail.blocks_);
     return tail;
   }
+
   const auto first = blocks_.begin() + (from.block_ - blocks_.data());
   const bool inside = from.at_ > 0;
   if (inside) {

@@ -19,7 +19,8 @@ struct RecordView {
   std::int64_t ts = 0;  // µs
   std::string_view transaction_id;
   std::string_view payload;  // as in lake::Record; both strings are under 4 GiB
-  // Kept for every queue, because whether a window stores it is decided after its records are read.
+  // The identity is kept for every queue, because whether a window stores it is decided after its records are
+  // read.
   lake::Identity identity = {};
 };
 

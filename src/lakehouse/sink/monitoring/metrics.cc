@@ -45,11 +45,13 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
   gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.lag_us ? std::optional(static_cast<double>(*row.lag_us) / 1e6) : std::nullopt;
   });
+
   out.family("queen_s3_healthy", Type::Gauge,
              "0 if a queue has failed, lags beyond the limit or has an unknown loss, otherwise 1.");
   gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.healthy ? std::optional<std::uint64_t>(*row.healthy ? 1 : 0) : std::nullopt;
   });
+
   out.family("queen_s3_unacknowledged_lost_records", Type::Gauge,
              "Lost records that no operator has acknowledged; every node reports a number above 0.");
   each_tenant(running, [&](const std::string& tenant, const auto& queues) {
@@ -57,12 +59,14 @@ void write_lags(MetricsPage& out, const SinkQueues& running, std::int64_t wall_u
       if (row.owned_here || row.records_lost > 0)
         out.sample(tenant_labels(tenant, {{"queue", queue}}), row.records_lost);
   });
+
   out.family("queen_s3_unacknowledged_skipped_records", Type::Gauge,
              "Records from before the sink began a queue that it did not copy, until an operator "
              "acknowledges them.");
   gauge_of_queues(out, running, [](const QueueRow& row) {
     return row.unacknowledged_skipped > 0 ? std::optional(row.unacknowledged_skipped) : std::nullopt;
   });
+
   out.family("queen_s3_safe_lag_seconds", Type::Gauge,
              "How far the applied log is behind the clock of this node.");
   std::optional<std::int64_t> safe;
@@ -86,6 +90,7 @@ void write_windows(MetricsPage& out, const Counters& counters) {
         out.sample(tenant_labels(tenant, {{"queue", queue}, {"format", format}}), bytes);
     }
   });
+
   out.family("queen_s3_records_lost_total", Type::Counter,
              "Records that retention or a deletion removed before they reached the bucket.");
   counter_of_queues(out, counters, &QueueCounters::lost);
@@ -95,6 +100,7 @@ void write_windows(MetricsPage& out, const Counters& counters) {
   out.family("queen_s3_undecoded_values_total", Type::Counter,
              "Binary values of a decoded queue that were stored with a NULL payload.");
   counter_of_queues(out, counters, &QueueCounters::undecoded);
+
   out.family("queen_s3_window_records", Type::Histogram, "Records of a committed window.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     out.histogram(tenant_labels(tenant), kWindowRecordBounds, totals.window_records.counts,
@@ -115,8 +121,10 @@ void write_reads(MetricsPage& out, const Counters& counters, const SinkQueues& r
       out.sample(tenant_labels(tenant, {{"queue", queue}, {"result", "ok"}}), counted.fetch_ok);
     }
   });
+
   out.family("queen_s3_discovery_partitions", Type::Gauge, "Partitions known after the last discovery pass.");
   gauge_of_queues(out, running, [](const QueueRow& row) { return row.swept_partitions; });
+
   out.family("queen_s3_s3_requests_total", Type::Counter, "S3 request attempts; code 0 means no response.");
   each_tenant(counters, [&](const std::string& tenant, const TenantCounters& totals) {
     for (const auto& [request, count] : totals.requests) {
@@ -134,10 +142,12 @@ void write_maintenance(MetricsPage& out, const SinkQueues& running) {
              "Files of the table that were not found in the bucket, up to 10.");
   gauge_of_queues(out, running,
                   [](const QueueRow& row) { return row.table ? row.missing_files.size() : Count(); });
+
   out.family("queen_s3_glue_failing", Type::Gauge,
              "1 if the last attempt to update the table in Glue failed.");
   gauge_of_queues(out, running,
                   [](const QueueRow& row) { return row.glue ? Count(!row.glue->error.empty()) : Count(); });
+
   const auto family = [&](const char* name, Type type, const char* help, auto value) {
     out.family(name, type, help);
     gauge_of_queues(out, running, [&](const QueueRow& row) {

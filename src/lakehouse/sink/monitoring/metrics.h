@@ -71,8 +71,8 @@ class MetricRegistry {
 
  private:
   mutable Mutex mutex_;
-  std::map<std::string, TenantCounters> tenants_
-      GUARDED_BY(mutex_);  // bounded by the sinks of the node and their queues
+  // Bounded by the sinks of the node and their queues.
+  std::map<std::string, TenantCounters> tenants_ GUARDED_BY(mutex_);
 };
 
 // The source of the gauges: the queues of running sinks, by tenant and queue name.

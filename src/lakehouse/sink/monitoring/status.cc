@@ -28,6 +28,7 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
   out.raw("table", row.table ? table_json(*row.table) : "null");
   out.add("misfits", row.misfits).text_or_null("columnsWarning", row.columns_warning);
   out.add("undecoded", row.undecoded);
+
   if (!row.missing_files.empty()) out.text("missingFile", row.missing_files.front());
   if (row.glue) {
     JsonObject glue;
@@ -35,6 +36,7 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
     out.raw("glue", glue.text_or_null("error", row.glue->error).str());
   }
   if (row.maintenance) out.text_or_null("maintenanceError", row.maintenance->error);
+
   std::string error = "null";
   if (row.last_error) {
     JsonObject last;
@@ -111,6 +113,7 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
   // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
   if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
   if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
+
   if (attempt.op == "list" || attempt.op == "delete") return;
   const bool probe = segment.empty();
   if (attempt.error != nullptr) {
@@ -120,7 +123,8 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
     failures_.error = error;
     return;
   }
-  // The requests before and after the parts of an upload succeed even if no part does.
+
+  // Creating and aborting a multipart upload succeed even if no part does, so they do not end the failures.
   const bool progress = attempt.op != "multipart_create" && attempt.op != "multipart_abort";
   if (probe ? failures_.probe_decides : progress) failures_ = {.count = failures_.count};
 }
@@ -304,6 +308,7 @@ std::string unit_json(const UnitState& unit, const UnitSettings* settings, const
   out.text("phase", unit.phase).text_or_null("error", unit.error).add("restarts", unit.restarts);
   out.text_or_null("lastExit", unit.last_exit).add("uptimeMs", unit.uptime_us / 1000);
   out.add("backoffMs", unit.backoff_us / 1000);
+
   const bool running = unit.phase == "running";
   out.add("ok", settings != nullptr && now.health.ok && now.bucket.reachable.value_or(true));
   if (settings != nullptr) out.text("sink", settings->sink);
@@ -315,11 +320,13 @@ std::string unit_json(const UnitState& unit, const UnitSettings* settings, const
     out.text("layout", name_of(settings->layout)).text("align", name_of(settings->align));
     out.text("table", name_of(settings->table));
   }
+
   out.raw("health", health_json(now.health, now.unknown_losses))
       .raw("placement", assignment_json(now.assignment));
   JsonObject memory;
   memory.add("bufferedBytes", node.buffered_bytes).add("limitBytes", node.node.memory_bytes);
   out.raw("memory", memory.str());
+
   std::string rows = "[";
   for (const auto& [name, row] : now.queues) {
     if (rows.size() > 1) rows += ',';

@@ -33,7 +33,7 @@ struct TableStatus {
   std::string error;                  // why the table cannot catch up with the committed windows
   std::uint64_t rows = 0, files = 0, bytes = 0, snapshots = 0;
   std::int64_t oldest_snapshot_us = 0;
-  bool snapshots_capped = false;  // their number, not their age, decides which are kept
+  bool snapshots_capped = false;  // snapshots are dropped for their number, before they are old
 };
 
 // A table's entry in Glue, as the queue's owner last saw it.
@@ -49,7 +49,7 @@ struct MaintenanceStatus {
   std::uint64_t last_k = 0;         // the last maintenance window
   std::uint64_t swept_k = 0;        // see MaintenanceState
   std::int64_t expired_before = 0;  // µs
-  // Since the sink started here.
+  // Totals since the sink started on this node.
   std::uint64_t files_removed = 0, files_written = 0, bytes_written = 0, objects_deleted = 0;
   std::string error;  // of the last pass
 };
@@ -74,7 +74,7 @@ struct QueueRow {
   bool failing = false;                          // a run or a schema lookup failed, and no retry succeeded
   std::optional<bool> healthy;                   // in snapshots, for a queue that runs or failed on this node
   std::optional<TableStatus> table;              // unset if it is turned off, or there is no window yet
-  std::optional<GlueStatus> glue;                // likewise
+  std::optional<GlueStatus> glue;                // unset without a Glue database or a table
   std::optional<MaintenanceStatus> maintenance;  // unset if it is turned off
   std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
   std::uint64_t misfits = 0;                     // the sum of Committed::misfits
@@ -91,10 +91,10 @@ struct BucketState {
 struct BucketFailures {
   std::uint64_t count = 0;  // of all failed attempts so far
   std::uint64_t first = 0;  // `count` at the first of the current failures; 0 if the last attempt succeeded
-  // A probe has failed too, or the error is not retried, so a successful probe ends the failures. Otherwise
-  // it proves nothing, because only uploads may be failing.
+  // Whether a successful probe ends the current failures. It does if a probe was among them, or an error that
+  // is not retried. Otherwise a probe proves nothing, because only uploads may be failing.
   bool probe_decides = false;
-  std::string error = {};  // of the last one
+  std::string error = {};  // of the last failed attempt
 };
 struct AssignmentState {
   std::uint64_t nodes = 1, queues = 0, share = 0, held = 0;
@@ -134,7 +134,8 @@ class StatusBoard {
   void record_kv_call(bool puts, const std::string& error, Clock& clock);
   void forget_kv_calls();
   bool kv_is_failing() const;
-  // While it is set, snapshots show the bucket as unreachable, even if it responds with errors.
+  // While the node yields its queues (see BucketMonitor), snapshots show the bucket as unreachable, even if
+  // it responds with errors.
   void set_yielding(bool yielding);
   void set_assignment(AssignmentState assignment);
   // The sink is unhealthy while it has an unknown loss.
@@ -142,14 +143,15 @@ class StatusBoard {
   void set_unknown_losses(UnknownLosses losses);
   // See LossCounts::add().
   void add_loss_count(std::string_view key, std::string_view json);
-  // These are replaced, because a change to `earliest` lowers a total.
+  // Unlike the loss counts, which only grow, the skipped counts are replaced as a whole, because a change to
+  // `earliest` lowers a total.
   void set_skipped_counts(LossCounts counts);
 
-  // A tracked queue is stale by its last reported lag plus the age of that report. Times are monotonic.
-  // Beginning again keeps the last report.
+  // The health check tracks a queue from health_begin() on. Its staleness is its last reported lag plus the
+  // age of that report. Times are monotonic. Beginning again keeps the last report.
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
-  // For a queue that is held elsewhere, drained or missing. Failed and fenced queues stay tracked.
+  // Stops tracking a queue that is held elsewhere, drained or missing. Failed and fenced queues stay tracked.
   void health_forget(const std::string& queue);
 
   // A consistent copy of everything, for the status, the metrics and tests.
@@ -168,7 +170,7 @@ class StatusBoard {
     std::int64_t stale_us(std::int64_t now_us) const { return us + (now_us - reported_at_us); }
   };
 
-  // The calls that have failed since the last one that succeeded. Times are monotonic.
+  // The KV calls that have failed since the last one that succeeded. Times are monotonic.
   struct KvFailures {
     std::int64_t first_us = 0, last_us = 0;
     LastError error = {};
@@ -186,12 +188,12 @@ class StatusBoard {
   const std::int64_t stale_us_max_;
   mutable Mutex mutex_;
   std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
-  std::map<std::string, LastError> attempt_errors_
-      GUARDED_BY(mutex_);  // the latest, by QueueRow::key_segment
+  // The last failed request to the bucket for each queue, by QueueRow::key_segment.
+  std::map<std::string, LastError> attempt_errors_ GUARDED_BY(mutex_);
   BucketState bucket_ GUARDED_BY(mutex_);
   BucketFailures failures_ GUARDED_BY(mutex_);
   std::optional<KvFailures> failed_puts_ GUARDED_BY(mutex_);
-  std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);  // and deletions
+  std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);  // of all calls without a put
   bool yielding_ GUARDED_BY(mutex_) = false;
   AssignmentState assignment_ GUARDED_BY(mutex_);
   std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues

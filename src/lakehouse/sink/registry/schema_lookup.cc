@@ -11,14 +11,14 @@
 namespace queen::sink {
 namespace {
 
-// The namespace is exempt from quotas, so these limit a tenant's rows.
+// The sink's KV namespace is exempt from a tenant's quotas, so its schema rows have limits of their own.
 constexpr std::uint32_t kSchemaRowsMax = 4096;
 constexpr std::uint64_t kSchemaBytesMax = 16 * kMiB;
 constexpr std::uint64_t kDecoderBytesPerSchemaByte = 4;
 constexpr const char* kSchemaTotalsKey = "schema:totals";
 
 constexpr int kWindowMissesMax = 48;
-// A slow registry gets fewer lookups.
+// Once the lookups of one attempt have taken kSlowLookupsUs, it ends after this many misses.
 constexpr int kSlowMissesMax = 6;
 constexpr std::int64_t kSlowLookupsUs = 10 * kSecondUs;
 // How long a registry that answers for other ids may fail for one, before that id counts as unknown.
@@ -42,13 +42,14 @@ std::uint32_t highest_row(const StoredSchemas& schemas) {
   return highest;
 }
 
-// One attempt. Each step does nothing once `stop_` is set.
+// One attempt to find the schemas of some ids. Each step does nothing once `stop_` is set.
 class SchemaLookup {
  public:
   SchemaLookup(QueueContext& context, Lease& lease, const SchemaIdCounts& ids, std::string source)
       : context_(context), lease_(lease), ids_(ids), source_(std::move(source)) {}
 
-  // Returns the same for every call after the row `row_max` was stored.
+  // Returns the stored schemas of the ids, up to row number `row_max`. Rows never change, so once that row
+  // exists every call has the same result.
   Task<FoundSchemas> stored(std::uint32_t row_max) {
     co_await load();
     if (stop_) co_return tl::unexpected(*stop_);
@@ -63,10 +64,13 @@ class SchemaLookup {
     }
     if (context_.now_us() >= sink_.unusable_schemas_until_us) sink_.unusable_schemas.clear();
     co_await load();
+
     refused_since_us_ = refused_since_us.value_or(context_.now_us());
     co_await fetch_missing(misses_max);
     refused_since_us = refused_ ? std::optional(refused_since_us_) : std::nullopt;
-    // Another owner may have stored one of the missing ids with a lower number, and a redo would find it.
+
+    // Another owner may meanwhile have stored one of the missing ids, with a lower row number than the
+    // highest that was found. A redo would use that row, so this attempt must use it too.
     co_return co_await stored(highest_row(found_));
   }
 
@@ -78,7 +82,8 @@ class SchemaLookup {
                                                          to_valid_utf8(why.substr(0, kReasonBytesMax))));
   }
 
-  // For reasons that another fetch would not change.
+  // Keeps the schema from being fetched again for some minutes. Use it for reasons that another fetch would
+  // not change.
   void remember_unusable(schema::SchemaId id, std::string_view why) {
     if (sink_.unusable_schemas.empty())
       sink_.unusable_schemas_until_us = context_.now_us() + kUnusableSchemasUs;
@@ -87,10 +92,12 @@ class SchemaLookup {
     report_unusable(id, why);
   }
 
-  // Lists the rows, of which there are far fewer than there may be ids.
+  // Adds the stored schemas of `ids_` to `found_`. It lists the rows instead of reading one per id, because a
+  // window may have far more ids than a tenant has rows.
   Task<void> load() {
     for (const auto& entry : sink_.schemas->compiled(source_))
       if (ids_.contains(entry.first)) found_.insert(entry);
+
     machine::KvOp list = kv_list(schema_prefix(source_));
     list.keys_only = true;
     list.limit = 1000;
@@ -117,8 +124,9 @@ class SchemaLookup {
     found_[id] = *added;
   }
 
-  // Arbitrary bytes can look like ids. A real id is usually frequent or low, and no producer can crowd it out
-  // of the random choice in every window.
+  // Asks the registry for the ids that are not stored. Arbitrary bytes can look like an id, so not all can be
+  // tried. It takes the most frequent, the lowest and a random one in turn: a real id is usually frequent or
+  // low, and no producer can crowd it out of the random choice in every window.
   Task<void> fetch_missing(int misses_max) {
     std::vector<std::pair<schema::SchemaId, std::uint64_t>> lowest, frequent;
     const auto sort = [&] {
@@ -128,6 +136,7 @@ class SchemaLookup {
       std::ranges::stable_sort(frequent, std::greater(), [](const auto& entry) { return entry.second; });
     };
     co_await sink_.run_for_partitions(ids_.size(), sort);
+
     const std::int64_t slow_at_us = context_.now_us() + kSlowLookupsUs;
     std::set<schema::SchemaId> missed;
     for (std::size_t i = 0; i < lowest.size(); ++i) {
@@ -152,6 +161,8 @@ class SchemaLookup {
     const Error& error = document.error();
     if (stop_ || error.code == Errc::not_found) co_return;
     if (error.code != Errc::unavailable) co_return remember_unusable(id, error.what);
+
+    // Asking for an id that does not exist shows whether the whole registry is down, or fails only for `id`.
     const auto probe = co_await ask(kProbeSchemaId);
     if (stop_) co_return;
     refused_ = probe || probe.error().code != Errc::unavailable;
@@ -160,7 +171,8 @@ class SchemaLookup {
     report_unusable(id, error.what);
   }
 
-  // A drain still commits its window if the registry is quick.
+  // Fetches one schema from the registry. An interrupt is checked only after a second, so that a drain still
+  // commits its window if the registry is quick.
   Task<Result<schema::Document>> ask(schema::SchemaId id) {
     std::stop_source cancel;
     Signal answered(sink_.executor);
@@ -178,8 +190,8 @@ class SchemaLookup {
     }
   }
 
-  // The row and the totals change together, on condition that neither has changed. So this needs no lease,
-  // and may be repeated after a write whose result is unknown.
+  // Stores a schema as the next row. The row and the totals are written together, on condition that neither
+  // has changed. So this needs no lease, and may be repeated after a write whose result is unknown.
   Task<void> store(schema::SchemaId id, const schema::Document& document) {
     const auto measure = [&]() -> Result<std::uint64_t> {
       const auto decoder = schema::compile(document);
@@ -190,6 +202,7 @@ class SchemaLookup {
     const auto bytes = co_await on_builder(sink_, measure);
     if (!bytes && bytes.error().code == Errc::unavailable) co_return fail(bytes.error().what);
     if (!bytes) co_return remember_unusable(id, bytes.error().what);
+
     const std::string key = schema_key(source_, id);
     const AsyncSemaphore::Permit permit = co_await sink_.schema_writes.acquire();
     while (!lease_.lost()) {  // each round stores a row, here or on another node
@@ -197,6 +210,7 @@ class SchemaLookup {
       const auto read = co_await sink_.calls.kv(std::move(reads));
       if (!read) co_return fail(read.error());
       if (const auto& row = read->ops.at(0).row) co_return co_await add(id, row->value);
+
       const auto& old = read->ops.at(1).row;
       auto totals = old ? wire::from_json<SchemaTotals>(old->value, kSchemaTotalsKey) : SchemaTotals();
       if (!totals) co_return fail(totals.error().what);
@@ -205,6 +219,7 @@ class SchemaLookup {
         co_return remember_unusable(id, fmt::format("a tenant stores at most {} schemas or {} MiB; see "
                                                     "\"Stored schemas\" in docs/reference/schemas.md",
                                                     kSchemaRowsMax, kSchemaBytesMax / kMiB));
+
       std::vector<machine::KvOp> writes{
           kv_put_required(key, encode_schema_row(totals->rows, document), std::nullopt, 0),
           kv_put_required(kSchemaTotalsKey, wire::to_json(*totals), std::nullopt, old ? old->version : 0)};
@@ -256,7 +271,9 @@ Task<std::optional<FoundSchemas>> wait_for_schemas(
   while (ids) {
     FoundSchemas found = co_await find(*ids);
     if (found || found.error().state != QueueState::failed) co_return found;
-    // Records are kept while they delay no other queue, because the log may lose them meanwhile.
+
+    // The window's records stay in memory during the wait, because the log may lose them meanwhile. They are
+    // given up only if memory is short, so that they do not delay other queues.
     const MemoryBudget& memory = context.sink.shared.memory;
     if (found.error().awaited_schemas && memory.total() > memory.limit() / 4) co_return found;
     const auto stop = co_await pause_for_schemas(context, lease, found.error().why);

@@ -17,14 +17,15 @@ Task<tl::expected<StoredSchemas, RunStop>> look_up_schemas(QueueContext& context
                                                            const SchemaIdCounts& ids, int misses_max,
                                                            std::optional<std::int64_t>& refused_since_us);
 
-// Unset if the window is not decoded. The next two retry until they are interrupted, and meanwhile the queue
-// is unhealthy.
+// The decoder is unset if the window is not decoded. choose_decoder() and restore_decoder() retry until they
+// are interrupted, and meanwhile the queue is unhealthy.
 using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
 // For the first attempt at a window. Sets `format.decoding`. If it has to wait while memory is short, it
 // returns a stop with `awaited_schemas`. The caller then frees its records and calls await_schemas().
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                    WindowFormat& format);
-// For a redo. Uses neither the registry nor the settings.
+// Returns the decoder for a redo, from the stored schemas that `format` names. It uses neither the registry
+// nor the settings, so that the redo writes the same bytes as the first attempt.
 Task<WindowDecoder> restore_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                     const WindowFormat& format);
 // Returns the state `claiming` once the lookup that ended with `stop` succeeds, unless it is interrupted.

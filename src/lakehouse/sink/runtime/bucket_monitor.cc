@@ -6,7 +6,8 @@
 namespace queen::sink {
 namespace {
 
-// A node whose uploads failed although its probes succeed takes queues again this long after the last one.
+// A node whose uploads failed although its probes succeed takes queues again this long after the last
+// failure.
 constexpr std::int64_t kUploadRetryUs = 600 * kSecondUs;
 
 }  // namespace
@@ -20,7 +21,8 @@ std::int64_t BucketMonitor::failing_for_us() {
   return now - failing_since_us_;
 }
 
-// A failure is not reported here: the presence heartbeat fails too, and the next round writes the row again.
+// Writes the row `key` for one lease time. A failure is not reported here, because the presence heartbeat
+// then fails too, and the next round writes the row again.
 Task<void> BucketMonitor::announce(std::string key) {
   const LeaseRow row{.instance = sink_.node.instance,
                      .incarnation = make_incarnation(sink_.random),
@@ -48,7 +50,9 @@ void BucketMonitor::set_reachable_from(const std::string& instance) {
   } else if (!failures_at_offer_) {
     failures_at_offer_ = failures.count;
   }
-  // When an outage of the bucket ends, another node may notice before this one does.
+
+  // This node yields only if it fails again after another node has succeeded. When an outage of the whole
+  // bucket ends, the other node may merely have noticed that first.
   const bool yielding = failures_at_offer_ && failures.count > *failures_at_offer_;
   if (yielding && !sink_.yielding)
     sink_.log.warn(
@@ -64,6 +68,7 @@ Task<void> BucketMonitor::watch() {
   while (!interrupt_.stopping()) {
     set_unreachable(failing_for_us() >= sink_.node.lease_ttl_us);
     if (unreachable_) co_await announce(unreachable);
+
     std::vector<machine::KvOp> ops{kv_get(unreachable), kv_get(reachable)};
     const auto found = co_await sink_.calls.kv(std::move(ops));
     if (found && found->ops.size() == 2) {
@@ -80,10 +85,12 @@ Task<void> BucketMonitor::probe() {
     co_await interrupt_.pause(refresh_interval_us(sink_.node.lease_ttl_us));
     if (interrupt_.stopping()) co_return;
     if (!unreachable_ && !requested_) continue;
+
     probing_ = true;
     const auto error = co_await sink_.store.probe(sink_.unit.prefix);
     probing_ = false;
     if (error) continue;
+
     if (failing_for_us() > 0 && sink_.executor.clock().mono_us() - failed_at_us_ >= kUploadRetryUs)
       sink_.board.forget_failures();
     if (sink_.board.failures().first != 0) continue;

@@ -39,9 +39,10 @@ class BucketMonitor {
   Presence& presence_;
   Interrupt& interrupt_;
   BucketFailures seen_;
-  std::int64_t failing_since_us_ = 0, failed_at_us_ = 0;  // monotonic; when the first and the last were seen
-  bool unreachable_ = false;                              // from this node
-  bool requested_ = false;                                // the row `unreachable` exists
+  // The monotonic times at which the first and the last of the current failures were seen.
+  std::int64_t failing_since_us_ = 0, failed_at_us_ = 0;
+  bool unreachable_ = false;  // the bucket is unreachable from this node
+  bool requested_ = false;    // the row `unreachable` exists
   bool probing_ = false;
   std::optional<std::uint64_t> failures_at_offer_;  // BucketFailures::count when `reachable` was first seen
 };

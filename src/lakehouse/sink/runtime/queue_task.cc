@@ -28,6 +28,7 @@ Task<void> refresh_lease_loop(QueueContext& context, Lease& lease, Signal& end) 
       context.interrupt.hand_off();  // ends a backoff
       co_return;
     }
+
     auto refreshed = co_await lease.refresh();
     if (refreshed) continue;
     const std::string message = format_error("lease refresh", refreshed.error());
@@ -70,6 +71,7 @@ Task<void> QueueTask::ownership_loop() {
                  .instance = sink.node.instance,
                  .incarnation = make_incarnation(sink.random)},
                 sink.node.lease_ttl_us, context_.log);
+
     const bool taken = co_await acquire(lease);
     if (!taken) break;
     RunStop stop = co_await run_held(lease);
@@ -77,23 +79,25 @@ Task<void> QueueTask::ownership_loop() {
       context_.set_state(QueueState::crashed);
       co_return;
     }
+
+    // A run that gave up its lease because the node yields has handed its queue off, and has not been fenced.
     if (sink.yielding && stop.state == QueueState::fenced) stop = {QueueState::drained, ""};
     co_await lease.release();
     reset_run_state();
     next = co_await on_run_ended(std::move(stop));
   }
+
   drop_tickets();
   sink.rebalancer.on_abandoned(context_.queue);
   context_.log.info("queue_drained");
 }
-
-// Claiming.
 
 Task<bool> QueueTask::acquire(Lease& lease) {
   while (!context_.interrupt.stopping()) {
     drop_hand_off();
     std::optional<LeasePollResult> found = co_await poll_lease(lease);
     if (!found) continue;
+
     bool taken = false;
     if (found->row == LeasePollResult::Row::other) {
       co_await wait_while_held(std::move(found->holder));
@@ -119,6 +123,7 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
                      .jitter_us = random_delay_us(sink.random, kClaimJitterUs),
                      .lease_ttl_us = sink.node.lease_ttl_us,
                      .handed_off_at_us = handed_off_at_us_};
+
   const std::int64_t poll_interval = sink.node.lease_ttl_us / 3;
   std::int64_t poll_at = timing.found_free_us + poll_interval;
   while (!context_.interrupt.stopping() && !sink.yielding) {
@@ -128,6 +133,7 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
     const std::int64_t now = context_.now_us();
     const std::int64_t wait = claim_at_us(timing) - now;
     if (wait <= 0) co_return co_await claim(lease);
+
     co_await context_.interrupt.pause(std::min(wait, std::max<std::int64_t>(poll_at - now, 1)));
     if (context_.now_us() < poll_at) continue;
     poll_at = context_.now_us() + poll_interval;
@@ -174,7 +180,9 @@ Task<void> QueueTask::wait_after_failure(const CallError& error) {
   SinkContext& sink = context_.sink;
   const std::int64_t ttl = sink.node.lease_ttl_us;
   context_.record_error("cannot_claim", format_error("lease claim", error));
-  sink.board.health_begin(context_.queue, context_.now_us());  // for all it knows, no node mirrors the queue
+  // The queue counts towards this node's health, because the node cannot tell whether another one mirrors it.
+  sink.board.health_begin(context_.queue, context_.now_us());
+
   failures_ = std::min(failures_ + 1, 16);
   std::int64_t wait =
       std::min(kSecondUs << (failures_ - 1), ttl) + random_delay_us(sink.random, kClaimJitterUs);
@@ -187,9 +195,11 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   SinkContext& sink = context_.sink;
   drop_tickets();
   if (holder != last_holder_) context_.log.info("queue_held_elsewhere", {{"owner", holder}});
-  // Leases on nonexistent queues are released quickly, so the same holder twice implies that it exists.
+  // The lease of a queue that does not exist is released quickly. So if two polls find the same holder, the
+  // queue exists.
   if (holder == last_holder_) context_.set_absent(false);
   last_holder_ = holder;
+
   QueueRow& row = context_.row;
   row.held_by = std::move(holder);
   row.failing = false;
@@ -203,14 +213,13 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   sink.board.health_forget(context_.queue);
   context_.set_state(QueueState::held);
   sink.rebalancer.on_held_elsewhere(context_.queue);
+
   const std::size_t held = sink.claims.size();
   const std::int64_t wait = lease_poll_delay_us(sink.node.lease_ttl_us, held, sink.share(),
                                                 random_delay_us(sink.random, kClaimJitterUs));
   co_await context_.interrupt.pause(wait);
   if (context_.interrupt.any() && !context_.interrupt.stopping()) context_.interrupt.hand_off_done();
 }
-
-// Running.
 
 Task<RunStop> QueueTask::run_held(Lease& lease) {
   SinkContext& sink = context_.sink;
@@ -221,6 +230,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   context_.row.held_by.clear();
   sink.board.health_begin(context_.queue, context_.now_us());
   sink.shared.metrics.begin_queue(sink.tenant, context_.queue, sink.unit.kind.format);
+
   // Cancel this queue's in-flight requests as soon as the node stops being its owner.
   lease.on_lost([this] {
     s3::ObjectStore& store = context_.sink.store.store();
@@ -228,11 +238,13 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
     if (context_.redo_path.prefix != context_.path.prefix)
       store.cancel_keys(queue_prefixes(context_.redo_path));
   });
+
   Signal end(sink.executor);
   TaskGroup background(sink.executor);
   background.start(refresh_lease_loop(context_, lease, end));
   QueueRun run(context_, lease, glue_);
   background.start(run.watch(end));
+
   // An exception fails only this run, which is retried after a minute.
   RunStop stop;
   try {
@@ -240,6 +252,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   } catch (const std::exception& thrown) {
     stop = stop_from_exception(thrown);
   }
+
   co_await run.finish();
   end.set();
   try {
@@ -281,9 +294,11 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
   SinkContext& sink = context_.sink;
   context_.set_absent(stop.state == QueueState::missing);
   context_.row.failing = stop.state == QueueState::failed;
-  // A queue that is fenced again and again makes no progress, so it is tracked until another node holds it.
+  // A queue that is fenced again and again makes no progress, so it counts towards this node's health until
+  // another node holds it.
   if (stop.state != QueueState::failed && stop.state != QueueState::fenced)
     sink.board.health_forget(context_.queue);
+
   if (stop.state == QueueState::drained && !context_.interrupt.stopping()) {
     context_.interrupt.hand_off_done();
     handed_off_at_us_ = context_.now_us();
@@ -293,11 +308,13 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
     context_.set_state(QueueState::released);
     co_return Next::again;
   }
+
   if (stop.state == QueueState::failed || stop.state == QueueState::fenced)
     context_.row.last_error = LastError{.at_us = sink.executor.clock().wall_us(), .message = stop.why};
   context_.set_state(stop.state);
   if (stop.state == QueueState::drained) co_return Next::end;
   if (stop.state == QueueState::claiming) co_return Next::again;
+
   if (stop.state != QueueState::missing) missing_logged_ = false;
   if (stop.state == QueueState::missing) {
     if (!missing_logged_) context_.log.info("queue_missing", {{"retry_ms", 5000}});
@@ -305,10 +322,12 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
     if (stop.idle && !glue_.busy() && context_.now_us() > keep_until_us_) co_return Next::end;
     co_return co_await wait_before_retry(kMissingWaitUs);
   }
+
   if (stop.state == QueueState::fenced) {
     context_.log.warn("queue_fenced", {{"reason", stop.why}});
     co_return co_await wait_before_retry(sink.node.lease_ttl_us);
   }
+
   context_.log.error("queue_failed", {{"reason", stop.why}, {"retry_ms", 60000}});
   if (!stop.continuable) co_return co_await wait_before_retry(kFailedWaitUs);
   drop_hand_off();

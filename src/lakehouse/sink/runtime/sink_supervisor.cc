@@ -128,12 +128,14 @@ void SinkSupervisor::review_duty() {
   instance_->unit.stop();
 }
 
-// Waits for the next review. What an earlier run has reported would be out of date.
+// Waits until review_duty() or stop() is called. The status of an earlier run is cleared first, because it
+// would be out of date.
 Task<void> SinkSupervisor::stand_by(Duty duty) {
   update_state([](UnitState& state) {
     state.phase = "standby";
     state.backoff_us = 0;
   });
+
   const SinkStatus last = status();
   for (const auto& [queue, row] : last.board.queues) {
     board_.forget_queue(queue);
@@ -145,6 +147,7 @@ Task<void> SinkSupervisor::stand_by(Duty duty) {
   board_.set_assignment({});
   board_.set_unknown_losses({});
   parts_.shared.metrics.forget(owner_.tenant);
+
   if (duty == Duty::standby && owner_.registration.on_attempted) owner_.registration.on_attempted();
   co_await interrupt_.pause(kHealthyRunUs);
 }
@@ -173,6 +176,7 @@ Task<void> SinkSupervisor::run() {
     while (!interrupt_.stopping()) co_await interrupt_.pause(kHealthyRunUs);
     co_return;
   }
+
   log_.info(start_line(*settings_, parts_.node, owner_.tenant, parts_.version));
   std::int64_t backoff = kBackoffMinUs;
   while (!interrupt_.stopping()) {
@@ -183,6 +187,7 @@ Task<void> SinkSupervisor::run() {
       co_await stand_by(duty);
       continue;
     }
+
     parts_.shared.metrics.begin_tenant(owner_.tenant);
     running_since_us_ = parts_.executor.clock().mono_us();
     update_state([](UnitState& state) {
@@ -192,6 +197,7 @@ Task<void> SinkSupervisor::run() {
     const std::string why = truncate_error(co_await run_once());
     instance_.reset();
     if (interrupt_.stopping() || off_duty_) continue;
+
     if (parts_.executor.clock().mono_us() - running_since_us_ >= kHealthyRunUs) backoff = kBackoffMinUs;
     update_state([&](UnitState& state) {
       state.phase = "backoff";
@@ -203,6 +209,7 @@ Task<void> SinkSupervisor::run() {
     co_await interrupt_.pause(backoff);
     backoff = std::min(2 * backoff, kBackoffMaxUs);
   }
+
   update_state([](UnitState& state) {
     state.phase = "stopped";
     state.backoff_us = 0;

@@ -71,7 +71,7 @@ class SinkSupervisor {
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
-  bool off_duty_ = false;  // the instance was stopped, or not started, for that reason
+  bool off_duty_ = false;  // the instance is not running because the node's duty is not Duty::run
   mutable Mutex mutex_;
   UnitState state_ GUARDED_BY(mutex_);  // without the uptime
   std::atomic<std::int64_t> running_since_us_ = 0;

@@ -49,6 +49,7 @@ Task<void> SinkUnit::run(Registration registration) {
   co_await register_sink(registration);
   const bool reachable = co_await probe_bucket();
   if (!reachable) co_return;
+
   TaskGroup background(sink_.executor);
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
   background.start(stop_on_exception(presence_.run(interrupt_, sink_.nodes)));
@@ -61,6 +62,7 @@ Task<void> SinkUnit::run(Registration registration) {
   if (sink_.calls.erasures() != nullptr)
     background.start(stop_on_exception(
         sync_erasures(sink_, interrupt_, [this](const std::string& queue) { add_queue(queue); })));
+
   co_await background.join();
   co_await tasks_.join();
   co_await stop_on_exception(presence_.leave());
@@ -79,7 +81,8 @@ Task<void> SinkUnit::stop_on_exception(Task<void> part) {
 
 void SinkUnit::stop() {
   interrupt_.stop();
-  // Cancel the probe's retries. No other request is in flight yet.
+  // While the first probe runs no other request is in flight, so all requests can be cancelled to end its
+  // retries.
   if (probing_) sink_.store.store().cancel();
   monitor_.cancel_probe();
   sink_.store.store().cancel_keys({erasures_folder(sink_.unit.prefix, sink_.tenant)});
@@ -108,7 +111,9 @@ Task<void> SinkUnit::run_queue(std::string queue) {
   sink_.shared.metrics.forget_queue(sink_.tenant, queue);
 }
 
-// Runs before the probe, so that it covers queues created or deleted while the bucket is unreachable.
+// Stores the KV rows that tell the broker which queues this sink mirrors, and the sink's first start. It runs
+// before the bucket is probed, so that they cover queues that are created or deleted while the bucket is
+// unreachable.
 Task<void> SinkUnit::register_sink(const Registration& registration) {
   const UnitSettings& unit = sink_.unit;
   const std::int64_t started_at_us = co_await start_time(registration);
@@ -118,6 +123,7 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   if (unit.is_directory()) keys.push_back("hold:" + unit.sink);  // read by the retention scanner
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
+
   for (const std::string& key : keys) {
     if (batch.size() == sink_.node.bounds.registered_rows) {
       co_await write_until_done(batch, registration);
@@ -170,7 +176,8 @@ Task<bool> SinkUnit::probe_bucket() {
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
     bool reachable = page.ok();
-    // A 4xx status means wrong settings or permissions. Shipping does not depend on LIST otherwise.
+    // A 4xx status means wrong settings or permissions. After any other status a GET decides, because
+    // mirroring can do without LIST.
     if (!reachable && page.error->status != 0 && page.error->status / 100 != 4) {
       const auto error = co_await sink_.store.probe(sink_.unit.prefix);
       reachable = !error;
@@ -179,12 +186,14 @@ Task<bool> SinkUnit::probe_bucket() {
                        {{"prefix", sink_.unit.prefix}, {"error", format_error("list", *page.error)}});
     }
     probing_ = false;
+
     const std::int64_t at = sink_.executor.clock().wall_us();
     if (reachable) {
       sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = at});
       if (failed) sink_.log.info("bucket_reachable", {{"bucket", sink_.unit.bucket}});
       co_return true;
     }
+
     failed = true;
     const std::string message = format_probe_error(sink_.unit, *page.error);
     sink_.board.set_bucket({.reachable = false, .error = message, .checked_at_us = at});
@@ -250,7 +259,7 @@ Task<void> SinkUnit::watch_losses() {
   while (!interrupt_.stopping()) {
     const std::uint64_t written = sink_.unknown_losses_written;
     const auto response = co_await sink_.calls.kv_one(list);
-    // A listing that began before a report was written may lack it.
+    // A listing is discarded if this node has stored an unknown loss meanwhile, because it may lack that one.
     if (response && written == sink_.unknown_losses_written) {
       UnknownLosses losses;
       for (const machine::KvFound& row : response->rows)

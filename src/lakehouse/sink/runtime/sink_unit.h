@@ -51,7 +51,8 @@ class SinkUnit {
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_assignment();
-  // Starts the task of a queue. With `*`, that of a deleted queue ends unless this is called again and again.
+  // Starts the task of a queue, unless it has one. In a sink that mirrors all queues, the task of a deleted
+  // queue ends some time after the last call.
   void add_queue(const std::string& queue);
   Task<void> run_queue(std::string queue);
 
