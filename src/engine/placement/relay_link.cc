@@ -119,7 +119,12 @@ void RelayLink::flush(Step& step, Channel channel) {
 // been told that it was not delivered, so it must not be sent.
 bool RelayLink::is_obsolete(const RelayTrailer& message) const {
   if (message.kind == Kind::request) return !calls_.contains(message.call);
-  return message.kind == Kind::held_response && !served_.contains(message.call);
+  if (message.kind != Kind::held_response) return false;
+
+  // The other node chooses the ids of the calls that this node serves, and a faulty one may use an id again.
+  // A call that has no response yet is not the one for which this response was queued.
+  const auto found = served_.find(message.call);
+  return found == served_.end() || !found->second.responded_on;
 }
 
 void RelayLink::on_sent(const RelayTrailer& message) {

@@ -80,7 +80,7 @@ class RelayLink : public std::enable_shared_from_this<RelayLink> {
     std::int64_t wanted_us;  // when the caller last mentioned this call
     std::stop_source cancel{};
     std::optional<peer::Channel> responded_on{};
-    bool sent = false;
+    bool sent = false;  // the whole response has left; implies `responded_on`
     UniqueFunction<void()> undelivered{};
   };
   struct Queued {

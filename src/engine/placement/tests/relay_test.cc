@@ -1,7 +1,9 @@
 #include <gtest/gtest.h>
 
 #include "base/time_units.h"
+#include "placement/relay_link.h"
 #include "support/relay_nodes.h"
+#include "wire/binary.h"
 
 namespace queen::placement::relay_test {
 namespace {
@@ -126,6 +128,41 @@ TEST_F(RelayTest, ALargeResponseWaitsForAFullQueueAndDelaysNoSmallOne) {
   node(2).full.reset();
   timers.run_for(kSecondUs);
   EXPECT_TRUE(text_of(first) == large);
+}
+
+// Node 1 is played by hand, because a correct relay never uses an id twice.
+TEST_F(RelayTest, AQueuedResponseIsDroppedIfItsCallEndsAndTheIdIsUsedAgain) {
+  using Kind = RelayTrailer::Kind;
+  constexpr std::uint64_t kCall = 42;
+  Bytes list;
+  append_le(list, kCall);
+  const auto receive = [this](Kind kind, const Bytes& payload) {
+    const RelayTrailer trailer{.kind = kind,
+                               .call = kind == Kind::request ? kCall : 0,
+                               .service = static_cast<std::uint8_t>(RelayService::http),
+                               .group = 1,
+                               .cluster_id = node(2).view->map.cluster_id,
+                               .total = static_cast<std::uint32_t>(payload.size())};
+    const Bytes message = payload + wire::to_binary(trailer);
+    EXPECT_TRUE(node(2).handlers.on_message({1}, Channel::control, message).has_value());
+  };
+  node(1).cut_off = true;
+
+  node(2).full = Channel::log;
+  receive(Kind::request, "first");
+  respond("stays queued");
+  receive(Kind::undelivered, list);
+  receive(Kind::request, "second");
+  ASSERT_EQ(node(2).received.size(), 2U);
+
+  node(2).full.reset();
+  timers.run_for(kSecondUs);
+  ASSERT_EQ(node(2).sent, 0) << "the response to the first call was sent";
+
+  receive(Kind::ask, list);
+  EXPECT_EQ(node(2).sent, 0) << "the second call is running, and was reported as lost";
+  respond("answer");
+  EXPECT_EQ(node(2).sent, 1);
 }
 
 TEST_F(RelayTest, ANodeOfAnotherClusterIsRefused) {
