@@ -10,6 +10,15 @@ using machine::ColdAppend;
 using machine::ColdData;
 using machine::ColdRead;
 
+bool wants_hashes(const ColdRead& lookup) {
+  return lookup.bytes_max == 0;
+}
+
+// A lookup of hashes has no limit in bytes.
+bool reaches_bytes_max(const ColdRead& lookup, std::uint64_t bytes) {
+  return !wants_hashes(lookup) && bytes >= lookup.bytes_max;
+}
+
 }  // namespace
 
 Status ColdLog::read(std::span<const ColdRead> lookups, ColdData& facts) const {
@@ -54,45 +63,65 @@ Status ColdLog::read_start(const ColdRead& lookup, ColdData& facts) const {
   return {};
 }
 
+// Returns the size of one append and, if the lookup wants them, the hashes of its transaction ids. If the
+// record is damaged or missing, the result has the size from the index and no hashes.
+Result<ColdAppend> ColdLog::read_append(const ColdRead& lookup, LogId log,
+                                        const qlog::AppendInfo& location) const {
+  ColdAppend append{.end = static_cast<std::int64_t>(location.end) - 1,
+                    .created_at = location.created_at,
+                    .raw_bytes = location.stored_bytes,
+                    .hashes = {}};
+  if (!wants_hashes(lookup)) {
+    const auto size = logs_.raw_bytes_of(log, lookup.pid, location);
+    if (!size) return size.error();
+    append.raw_bytes = *size;
+    return append;
+  }
+
+  auto record = logs_.hashes_at(log, lookup.pid, location.base_offset);
+  if (!record && record.error().code != Errc::corrupt) return record.error();
+  if (record && *record) {
+    append.raw_bytes = (*record)->raw_bytes;
+    append.hashes = std::move((*record)->hashes);
+  }
+  return append;
+}
+
 Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left, ColdData& facts) const {
   const LogId log = logs_.layout().of_partition(LogId{lookup.queue_id}, lookup.pid);
   std::uint64_t bytes = 0;
   std::int64_t next = lookup.from;
-  while (next <= lookup.to && (lookup.bytes_max == 0 || bytes < lookup.bytes_max)) {
+
+  while (next <= lookup.to && !reaches_bytes_max(lookup, bytes)) {
     const auto locations =
         logs_.locate(log, lookup.pid, static_cast<std::uint64_t>(next), bounds_.located_appends);
     if (!locations) return locations.error();
     if (locations->empty()) break;
+
     for (const qlog::AppendInfo& location : *locations) {
       const auto base = static_cast<std::int64_t>(location.base_offset);
-      if (base > lookup.to || (lookup.bytes_max > 0 && bytes >= lookup.bytes_max)) break;
-      if (lookup.bytes_max == 0) messages_left -= location.count;
+      if (base > lookup.to || reaches_bytes_max(lookup, bytes)) break;
+      if (wants_hashes(lookup)) messages_left -= location.count;
       if (messages_left < 0)
         return Error{Errc::full, "the request needs a log search of more than " +
                                      std::to_string(kMessagesMax) +
                                      " messages; split it into smaller requests"};
-      ColdAppend append{
-          static_cast<std::int64_t>(location.end) - 1, location.created_at, location.stored_bytes, {}};
-      if (lookup.bytes_max > 0) {
-        const auto size = logs_.raw_bytes_of(log, lookup.pid, location);
-        if (!size) return size.error();
-        append.raw_bytes = *size;
-      } else if (auto read = logs_.hashes_at(log, lookup.pid, location.base_offset); read && *read) {
-        append.raw_bytes = (*read)->raw_bytes;
-        append.hashes = std::move((*read)->hashes);
-      } else if (!read && read.error().code != Errc::corrupt) {
-        return read.error();
-      }
-      bytes += append.raw_bytes;
-      facts.appends.insert_or_assign({lookup.pid, base}, std::move(append));
+
+      auto append = read_append(lookup, log, location);
+      if (!append) return append.error();
+      bytes += append->raw_bytes;
+      facts.appends.insert_or_assign({lookup.pid, base}, *std::move(append));
       next = static_cast<std::int64_t>(location.end);
     }
-    if (locations->size() < bounds_.located_appends ||
-        static_cast<std::int64_t>(locations->back().base_offset) > lookup.to)
-      break;
+
+    const bool index_ended = locations->size() < bounds_.located_appends;
+    if (index_ended || static_cast<std::int64_t>(locations->back().base_offset) > lookup.to) break;
   }
-  const bool whole = lookup.bytes_max == 0 || bytes < lookup.bytes_max;
-  facts.covered.push_back({lookup.pid, lookup.from, whole ? lookup.to : std::min(lookup.to, next - 1)});
+
+  // Offsets that the log lacks count as covered too, or the planner would ask for them again.
+  const std::int64_t covered_to =
+      reaches_bytes_max(lookup, bytes) ? std::min(lookup.to, next - 1) : lookup.to;
+  facts.covered.push_back({.pid = lookup.pid, .from = lookup.from, .to = covered_to});
   return {};
 }
 

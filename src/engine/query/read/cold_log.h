@@ -36,6 +36,8 @@ class ColdLog {
   Status read_start(const machine::ColdRead& lookup, machine::ColdData& facts) const;
   Status read_appends(const machine::ColdRead& lookup, std::int64_t& messages_left,
                       machine::ColdData& facts) const;
+  Result<machine::ColdAppend> read_append(const machine::ColdRead& lookup, LogId log,
+                                          const qlog::AppendInfo& location) const;
 
   qlog::QueueLogs& logs_;
   const Bounds& bounds_;

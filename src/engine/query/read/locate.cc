@@ -12,6 +12,41 @@ bool is_newer(const MessageLocation& a, const MessageLocation& b) {
   return std::tie(a.timestamp, a.offset, a.pid) > std::tie(b.timestamp, b.offset, b.pid);
 }
 
+// A transaction id that is searched for among the ids of appends.
+struct SoughtId {
+  std::string_view text;
+  Hash128 hash = xxh3_128(text);
+
+  // Returns the offset of the id in the append that starts at `base` and has `hashes` (see AppendIds).
+  std::optional<std::int64_t> offset_in(std::int64_t base, BytesView hashes) const {
+    const auto index = AppendIds{hashes}.find(text, hash);
+    if (!index) return std::nullopt;
+    return base + static_cast<std::int64_t>(*index);
+  }
+};
+
+struct AppendRowSearch {
+  std::optional<std::int64_t> found = {};
+  std::int64_t evicted_end = 0;  // the appends below this offset have no row, and may not have been searched
+};
+
+// Searches a partition's append rows from the offset `from` on. Rows can be evicted whenever the store's lock
+// is released, so `evicted_end` is read again after each batch.
+AppendRowSearch find_in_append_rows(const store::SharedStore& rows, Pid pid, std::int64_t from,
+                                    const SoughtId& id, std::size_t rows_per_lock) {
+  AppendRowSearch out;
+  for (std::optional next = from; next && !out.found;) {
+    const auto view = rows.read();
+    for (std::size_t i = 0; i < rows_per_lock && next && !out.found; ++i) {
+      const auto append = view->next_append(pid, *next);
+      if (append) out.found = id.offset_in(append->base, append->hashes);
+      next = append ? std::optional(append->end + 1) : std::nullopt;
+    }
+    if (const auto row = view->partition(pid)) out.evicted_end = row->rows_start;
+  }
+  return out;
+}
+
 }  // namespace
 
 // Keeps the newest locations in a bounded heap. Those in the log come from the append rows and the index.
@@ -183,36 +218,29 @@ Task<RequestResult<std::vector<MessageLocation>>> Reader::newest(const NewestQue
   co_return co_await search.run();
 }
 
-// Searches the append rows first, because the evicted ones must be read from the log.
+// Searches the append rows first, because they are in memory. The ids of evicted appends must be read from
+// the log's records.
 RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Offsets& at,
                                                                std::string_view transaction_id,
                                                                FunctionRef<bool()> is_late) const {
-  std::optional<std::int64_t> found;
-  const auto search = [&, hash = xxh3_128(transaction_id)](std::int64_t base, BytesView hashes) {
-    if (const auto index = AppendIds{hashes}.find(transaction_id, hash))
-      found = base + static_cast<std::int64_t>(*index);
-  };
-  std::int64_t evicted_end = 0;
-  for (std::optional next = static_cast<std::int64_t>(at.log_start); next && !found;) {
-    const auto view = store_.read();
-    for (std::size_t i = 0; i < bounds_.find_append_rows && next && !found; ++i) {
-      const auto append = view->next_append(at.pid, *next);
-      if (append) search(append->base, append->hashes);
-      next = append ? std::optional(append->end + 1) : std::nullopt;
-    }
-    if (const auto row = view->partition(at.pid)) evicted_end = row->rows_start;
-  }
+  const SoughtId id{.text = transaction_id};
+  const AppendRowSearch in_rows = find_in_append_rows(store_, at.pid, static_cast<std::int64_t>(at.log_start),
+                                                      id, bounds_.find_append_rows);
+  std::optional<std::int64_t> found = in_rows.found;
+
   const LogId log = log_of(at.pid, at.queue_id);
-  for (std::uint64_t next = at.log_start; !found && std::cmp_less(next, evicted_end);) {
+  for (std::uint64_t next = at.log_start; !found && std::cmp_less(next, in_rows.evicted_end);) {
     if (is_late()) return RequestError{ErrorCode::timeout, "timed out searching the partition's log"};
     const auto appends = logs_.locate(log, at.pid, next, bounds_.read_appends);
     if (!appends) return log_error(appends.error());
     if (appends->empty()) break;
+
     for (auto append = appends->begin(); append != appends->end() && !found; ++append) {
       const auto stored = logs_.hashes_at(log, at.pid, append->base_offset);
-      // A damaged record hides its own messages only.
+      // A damaged record is passed over, so that the messages of the other records can still be found.
       if (!stored && stored.error().code != Errc::corrupt) return log_error(stored.error());
-      if (stored && *stored) search(static_cast<std::int64_t>(append->base_offset), (*stored)->hashes);
+      if (stored && *stored)
+        found = id.offset_in(static_cast<std::int64_t>(append->base_offset), (*stored)->hashes);
     }
     next = appends->back().end;
   }

@@ -9,6 +9,17 @@
 #include "replica/membership.h"
 
 namespace queen::query {
+namespace {
+
+// Returns the members of the cluster. Outside a cluster, returns one member with the id 0 for this node.
+std::vector<replica::Member> members_or_this_node(const store::SharedStore& rows,
+                                                  ErasureReads::InCluster in_cluster) {
+  auto membership = replica::decode_membership(machine::applied_membership(rows.read()).value_or(""));
+  if (membership && in_cluster == ErasureReads::InCluster::yes) return std::move(membership->members);
+  return std::vector<replica::Member>(1);
+}
+
+}  // namespace
 
 std::string purged_directory_flag(std::uint64_t node) {
   return "purged_directory/" + std::to_string(node);
@@ -89,15 +100,15 @@ std::uint64_t ErasureReads::index_in(std::string_view flag) const {
 }
 
 std::vector<std::uint64_t> ErasureReads::nodes_behind(std::uint64_t index, InCluster in_cluster) const {
-  const auto membership = replica::decode_membership(machine::applied_membership(store_.read()).value_or(""));
   std::vector<std::uint64_t> nodes;
-  for (const replica::Member& member :
-       membership&& in_cluster == InCluster::yes ? membership->members : std::vector<replica::Member>(1)) {
-    // A node that was emptied, or has left and returned, has other files than those that it reported. It
-    // replaces the index before the directory, so they are read in the opposite order.
-    const std::uint64_t node = member.id.value, directory = index_in(purged_directory_flag(node));
-    if ((directory != 0 && directory != member.directory_id) || index_in(purged_through_flag(node)) < index)
-      nodes.push_back(node);
+  for (const replica::Member& member : members_or_this_node(store_, in_cluster)) {
+    // A node that was emptied, or has left and returned, has a new data directory, for which its old report
+    // does not count. The node updates the index flag before the directory flag. Reading the directory first
+    // therefore never pairs the new directory with the old index.
+    const std::uint64_t node = member.id.value;
+    const std::uint64_t reported_directory = index_in(purged_directory_flag(node));
+    const bool directory_changed = reported_directory != 0 && reported_directory != member.directory_id;
+    if (directory_changed || index_in(purged_through_flag(node)) < index) nodes.push_back(node);
   }
   return nodes;
 }
