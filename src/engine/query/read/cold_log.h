@@ -1,4 +1,23 @@
-// Serves the planner's lookups of appends whose rows were evicted from RAM (machine/model/cold_read.h).
+// Reads from the log what the planner needs to know about appends whose rows have been evicted from memory.
+//
+// The store has a row for each recent append, with its offsets, time, size and the hashes of its transaction
+// ids. Older rows are evicted to bound memory, but pops, acks and retention still need those facts, and the
+// planner must not wait for the disk. So the planner returns lookups instead of a result, and the caller
+// serves them here, on a thread that may block, and submits the command again:
+//
+//   planner ── ColdRead: offsets 0..99 of a partition ──▶ ColdLog ──▶ the log's index and records
+//   planner ◀── the same command, with ColdData ──────────┘
+//
+// The store can change between the two rounds. That is safe because an append never changes once it is
+// written: ColdData holds only facts about appends, and the planner makes its decisions anew from the current
+// state.
+//
+// Each lookup of appends also records the range that it has covered. Without that record, the planner could
+// not tell an append that the log lacks from one that has not been read, and would repeat the lookup forever.
+// For the same reason a damaged record does not fail a lookup: its append is reported without hashes, and the
+// damage is reported to whoever reads its messages.
+//
+// machine/model/cold_read.h declares the lookups. broker/cold/cold_lake.h serves those that need the lake.
 #pragma once
 
 #include <cstdint>
@@ -15,7 +34,7 @@ namespace queen::query {
 // Thread-safe. Blocks on the disk: do not call it on a pipeline thread or under the store lock.
 class ColdLog {
  public:
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   explicit ColdLog(qlog::QueueLogs& logs, const Bounds& bounds = kDefaultBounds)
       : logs_(logs), bounds_(bounds) {}
 
@@ -26,11 +45,12 @@ class ColdLog {
   // Returns whether the log has a record for every offset of the lookup. Errors: corrupt, unavailable.
   Result<bool> has_all(const machine::ColdRead& lookup) const;
 
-  // Searches the log for the ack items that matched no row, and updates `outcome` for those that repeat an
-  // ack of a completed message. Errors: as read().
+  // Searches the log for the acked ids that the planner found in no append row, and updates `outcome` for the
+  // items that repeat an ack of a completed message. Errors: as read().
   Status look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const;
 
-  static constexpr std::int64_t kMessagesMax = 1 << 20;  // per command
+  // The most messages whose hashes one call of read() may load.
+  static constexpr std::int64_t kMessagesMax = 1 << 20;
 
  private:
   Status read_start(const machine::ColdRead& lookup, machine::ColdData& facts) const;

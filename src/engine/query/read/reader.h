@@ -1,9 +1,34 @@
-// Reads messages wherever they are: in this node's log or, for a queue with readBeyondRetention, in its lake.
-// Callers name offsets and times, and do not learn which of the two had a message. Fetches and offsets by
-// time also cover the base of a compacted partition.
+// Reads messages wherever they are. Callers name offsets and times, and need not know which place has them.
 //
-// Retention moves a partition's start at any time, and reclamation then removes the records. So the log is
-// always read first, and the lake is asked for what has left the log by then. See docs/internals/history.md.
+//                          first_readable              log_start                  end
+//   a compacted topic      | base: offsets have gaps   | log: consecutive offsets |
+//   readBeyondRetention    | lake: consecutive offsets | log: consecutive offsets |
+//
+// In any other queue, first_readable equals log_start. Only fetches and offset_of() read a base.
+//
+// A read copies these three offsets from the store, and then reads files without the store's lock. Meanwhile
+// retention, an erasure or the log cleaner can raise log_start, and reclamation can delete the records below
+// it. The files therefore cannot tell what exists: they may still hold removed messages, and they may already
+// lack messages that the copied offsets promise. Three rules make up for this.
+//
+// 1. The store decides what is visible. The log is read only from log_start to `end`, so a read returns no
+//    message that was removed before the read began, and none that is written but not yet applied. A base and
+//    a lake keep removed records for longer, so their records are filtered: by BaseRow::hides(), and by the
+//    span of time that History computes.
+// 2. If the log returns an error, nothing, or offsets with a gap, log_start is read again. Records are
+// deleted
+//    only after log_start has passed them, so the new value tells a removal from damage.
+// 3. The log is read first, and the base or the lake afterwards. Messages only ever move out of the log, and
+//    are in their new place before log_start passes them, so a message that moves is found in one of the two.
+//
+// For example, a fetch of offset 100 copies log_start = 90. Retention then raises log_start to 150, and the
+// log's first record is now at 150. Returning that record would make the consumer skip 50 messages unnoticed.
+// By rule 2 the fetch finds that 100 has left the log. It then reads 100 from the lake, or reports
+// OFFSET_OUT_OF_RANGE if the queue has no lake. Without rule 3, a search could try the lake just before
+// offset 100 left the log, and the log just after, and find the message in neither.
+//
+// reader.cc reads by partition id, fetch.cc by name, and base.cc in a base; locate.cc searches for messages.
+// See also docs/internals/history.md and docs/internals/compaction.md.
 #pragma once
 
 #include <functional>
@@ -25,22 +50,24 @@
 
 namespace queen::query {
 
-// These append to `to`, decompressing payloads as needed. The first borrows the bytes of `read`.
+// Both functions append to `to`, and decompress payloads as needed. append_message() borrows the bytes of
+// `read`, whereas append_messages() makes `to` own the bytes of `batch`.
 void append_message(Messages& to, const qlog::ReadMessage& read);
 void append_messages(Messages& to, qlog::ReadBatch batch);
 
-// Awaits `task` in a loop. Without tail calls, each task that ends without waiting would add to the stack.
+// Wraps a task that is awaited in a loop. In a build without tail calls, every task that ends without
+// suspending would otherwise leave a frame on the stack, and a long loop would overflow it.
 template <class T>
 auto in_loop(Task<T> task) {
   return completion<T>(
       [held = std::move(task)](Completer<T> done) mutable { start(std::move(held), std::move(done)); });
 }
 
-// A message's place and sort key.
+// Says where a message is. Locations are ordered by timestamp, then offset, then partition.
 struct MessageLocation {
   std::int64_t timestamp = 0, offset = 0;
   Pid pid;
-  std::uint32_t in_append = 0;  // index within its append; 0 if the log no longer has that
+  std::uint32_t in_append = 0;  // the message's index in its append; 0 if it was found in the lake
 };
 
 struct NewestQuery {
@@ -49,17 +76,18 @@ struct NewestQuery {
   std::optional<std::string> partition;
   TimeSpan times;
   std::size_t count = 1;  // at least 1
-  // Returns the wanted offsets among `offsets`, in ascending order. If it is empty, all are wanted. It is
-  // called on any thread, without the store lock.
+  // Returns the wanted offsets among `offsets`, in ascending order. Without a filter, all offsets are wanted.
+  // The filter is called on any thread, without the store lock.
   std::function<OffsetRanges(Pid pid, OffsetRange offsets)> filter = {};
 };
 
-// Thread-safe. Methods lock the store, and read the log on the calling thread without that lock. No
-// thread waits for the lake: a task is suspended instead, and continues through its Resume. Tasks borrow
-// their arguments. Their errors: internal (the log cannot be read), those of LakeReader.
+// Thread-safe. Methods lock the store, and read the log on the calling thread without that lock. No thread
+// waits for the lake: a task is suspended instead, and continues through its Resume. Tasks borrow their
+// arguments, and fail with `internal` if the log cannot be read, or with an error of LakeReader.
 class Reader {
  public:
-  // The arguments outlive it. `cipher` is null on a node without a key. Without `history` there is no lake.
+  // The arguments must outlive the reader. `cipher` is null on a node without a key. Without `history`, the
+  // reader never asks a lake.
   Reader(const store::SharedStore& store, qlog::QueueLogs& logs,
          const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr,
          const Bounds& bounds = kDefaultBounds)
@@ -69,7 +97,8 @@ class Reader {
   const Bounds& bounds() const { return bounds_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
 
-  // See QueryService. The `resume` of read() must have a `post`.
+  // These implement read(), fetch() and offsets() of broker::QueryService, which describes their results.
+  // fetch() does not read the lake. read() requires `resume.post` to be set.
   Task<RequestResult<FetchResults>> read(const std::string& tenant, std::span<const FetchEntry> entries,
                                          const FetchLimits& limits, const Resume& resume) const;
   RequestResult<FetchResults> fetch(const std::string& tenant, std::span<const FetchEntry> entries,
@@ -79,7 +108,9 @@ class Reader {
 
   struct Position {
     std::uint64_t offset = 0;
-    std::optional<std::int64_t> ts_us = {};  // empty at the partition's end, or if the message is just gone
+    // Empty at the partition's end, and if the message at `offset` was not looked up or has just been
+    // removed.
+    std::optional<std::int64_t> ts_us = {};
   };
   // Returns the first message from the offset `from` on that is not older than `time_us`.
   Task<RequestResult<Position>> first_at_or_after(Pid pid, std::uint64_t from, std::int64_t time_us,
@@ -95,13 +126,14 @@ class Reader {
   };
   // Decompresses and decrypts a payload, which is valid during the visit. Errors: encryption_key_missing.
   using Payload = FunctionRef<RequestResult<BytesView>()>;
-  // Gets a message with its payload as it is stored. Returns whether it wants more.
+  // Receives a message whose payload is still as it is stored; `payload` decodes it. Returns true to
+  // continue.
   using Visit = FunctionRef<bool(const Message& message, Payload payload)>;
   // Makes one bounded read, and visits its messages in order.
   Task<RequestResult<Scanned>> scan(Pid pid, ScanRange range, const Resume& resume, Visit visit) const;
 
-  // Returns the newest messages, newest first, and keeps 32 bytes for each. It reads no payload of the log,
-  // and asks a lake only if its messages could be among them.
+  // Returns the locations of the newest messages, newest first, and uses 32 bytes for each. It reads no
+  // payload from the log, and asks a lake only if the lake's messages could be among the newest.
   Task<RequestResult<std::vector<MessageLocation>>> newest(const NewestQuery& query,
                                                            const Resume& resume) const;
   // Returns the first retained message with `transaction_id`, or else the first in the lake. Errors: also
@@ -110,9 +142,9 @@ class Reader {
                                                            FunctionRef<bool()> is_late,
                                                            const Resume& resume) const;
 
-  // The other methods are for records that the log keeps, even below the partition's start: those of leases,
-  // dead letters and remembered ids. They do not decrypt. `queue_id` is Layout::queue_id(). Errors: corrupt,
-  // unavailable.
+  // The methods below read any record that the log still has, even below the partition's start, where records
+  // are kept for leases, dead letters and deduplication. They do not decrypt. `queue_id` is
+  // Layout::queue_id(). Errors: corrupt, unavailable.
 
   // Returns the messages `first`..`last`, stopping before a corrupt or missing record, or at about
   // `bytes_max`. The first message may have any size.
@@ -128,7 +160,8 @@ class Reader {
   // Returns the append that contains `offset`, or nullopt if it is missing. Reads only the log's index.
   Result<std::optional<qlog::AppendInfo>> locate_append(Pid pid, std::uint64_t queue_id,
                                                         std::uint64_t offset) const;
-  // Returns the messages of that append, or none if it is missing or unreadable.
+  // Returns all messages of the append that contains `offset`, or none if the append is missing or
+  // unreadable.
   Messages whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t offset) const;
   // Returns the timestamp of the message at `offset`, or nullopt if it is missing.
   Result<std::optional<std::int64_t>> timestamp(Pid pid, std::uint64_t queue_id, std::int64_t offset) const;
@@ -140,18 +173,21 @@ class Reader {
 
  private:
   class NewestScan;
+  // A copy of a partition's offsets (see the diagram above). A variable of this type is usually called `at`.
   struct Offsets {
     Pid pid;
     Uuid id;
     std::uint64_t queue_id = 0;
     std::uint64_t first_readable = 0, log_start = 0, end = 0;  // `end` is exclusive
-    std::shared_ptr<const store::BaseRow> base = {};           // only after with_base()
+    std::shared_ptr<const store::BaseRow> base = {};           // set by with_base() if the partition has one
   };
   struct AppendStart {
     std::int64_t base = 0, created_at = 0;
   };
 
   static RequestError log_error(const Error& error) { return {ErrorCode::internal, error.what}; }
+
+  // Awaits a read of the lake, and then leaves the lake's thread through `resume`.
   template <class T>
   static Task<RequestResult<T>> from_lake(Task<RequestResult<T>> call, const Resume& resume) {
     if (!resume.post) co_return RequestError{ErrorCode::lake_unavailable, "the read must wait for the lake"};
@@ -170,11 +206,13 @@ class Reader {
   std::optional<Offsets> offsets_of(Pid pid) const;
   Result<std::optional<qlog::ReadBatch>> read_log(std::optional<Offsets>& at, std::uint64_t from,
                                                   const qlog::ReadLimits& limits) const;
+
   static std::optional<Offsets> with_base(const store::View& view, std::optional<Offsets> at);
   bool renew(std::optional<Offsets>& at) const;
   Result<Position> earlier_in_base(std::optional<Offsets> at, std::int64_t time_us, Position in_log) const;
   Result<std::optional<qlog::ReadBatch>> read_with_base(std::optional<Offsets>& at, std::uint64_t from,
                                                         qlog::ReadLimits limits) const;
+
   Result<std::optional<AppendStart>> append_at(Pid pid, std::uint64_t queue_id, std::int64_t offset) const;
   Scanned visit_batch(const std::string& tenant, std::uint64_t from, const qlog::ReadBatch& batch,
                       Visit visit) const;

@@ -1,4 +1,20 @@
-// Derives a partition's statistics from its cursors.
+// Derives the counts and statuses of a partition's messages from its cursors.
+//
+// The store keeps no status for a message. Each group has one cursor in a partition, which says up to which
+// offset the group has settled the messages, and which offsets it has leased. The counts follow from those,
+// in time that depends on the number of groups and not on the number of messages:
+//
+//   offset     0 1 2 3 4 5 6 7 8 9        x = settled, L = leased
+//   group a    x x x x x x L L . .
+//   group b    x x x L L . . . . .        completed: 0..2   processing: 3, 4, 6, 7   pending: 5, 8, 9
+//
+// A message is completed once the slowest named group has settled it; the cursor of queue mode decides only
+// if no named group has a cursor. A later message is processing while any live lease covers it, and otherwise
+// pending. Two cases need more than the stored cursors:
+//
+// - A registered group has no cursor in a partition until it first reads there. It gets an implied cursor at
+//   the offset where it will start, or messages that it has yet to read would count as completed.
+// - A redriven message is unsettled although it is behind its group's cursor, so it is added to the backlog.
 #pragma once
 
 #include <cstdint>
