@@ -9,23 +9,24 @@
 namespace queen::query {
 
 struct Bounds {
-  // Messages in one read of the log. A fetch returns no more; other readers read again.
+  // The most messages in one read of the log. A fetch returns no more than this; other callers read again.
   Bound<std::uint32_t> read_messages{10'000, AtLeast{1}};
-  // Appends in one lookup in the log's index. Another lookup follows.
+  // The most appends that one lookup in the log's index returns. A longer range takes several lookups.
   Bound<std::size_t> located_appends{256, AtLeast{1}};
-  // The same, if each append is then read from the disk.
+  // Like `located_appends`, for lookups after which the record of each append is read from the disk.
   Bound<std::size_t> read_appends{64, AtLeast{1}};
-  // Append rows that the search for a transaction id visits under the store's lock. It then takes it again.
+  // The most append rows that the search for a transaction id visits before it releases the store's lock.
   Bound<std::size_t> find_append_rows{256, AtLeast{1}};
-  // Evicted messages in the first step of the search for a repeated ack. The search then widens.
+  // The search for a repeated ack first reads this many of the newest evicted messages, and then older ones.
   Bound<std::int64_t> look_back_messages{1'024, AtLeast{1}};
-  // Bytes that a message search reads at a time, unless one append is larger. It then reads again.
+  // The bytes that a message search reads at a time. An append that is larger is read whole.
   Bound<std::uint64_t> search_read_bytes{256 << 10, AtLeast{1}};
 
-  // Partitions of a queue whose history is read in any order, because the cache has a row group for each.
-  // With more, pops follow the order of the lake's files.
+  // A queue with up to this many partitions is replayed from the lake in any order, because the cache holds a
+  // row group for each. With more partitions, pops follow the order of the lake's files (replay_order.h).
   Bound<std::int64_t> unordered_partitions{16, AtLeast{1}};
-  // Unread runs of leased partitions that such a replay keeps for its next step. The others are found again.
+  // The most unread runs that ReplayOrder carries into its next step. The planner reaches the others by
+  // itself.
   Bound<std::size_t> kept_runs{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

@@ -3,7 +3,7 @@
 namespace queen::query {
 namespace {
 
-// No payload starts with this byte, so no client can produce it.
+// Precedes an encrypted payload. No stored payload starts with this byte, so a client cannot forge the flag.
 constexpr char kEncryptedFlag = '\x01';
 
 }  // namespace
@@ -14,9 +14,10 @@ Bytes DeadLetterPayload::encode() const {
 }
 
 DeadLetterPayload DeadLetterPayload::decode(BytesView field) {
-  if (field.empty()) return {"null", false};  // an upgraded directory may have such a row
-  if (field.starts_with(kEncryptedFlag)) return {field.substr(1), true};
-  return {field, false};
+  // A data directory that was upgraded may have dead letters with an empty payload field.
+  if (field.empty()) return {.stored = "null", .encrypted = false};
+  if (field.starts_with(kEncryptedFlag)) return {.stored = field.substr(1), .encrypted = true};
+  return {.stored = field, .encrypted = false};
 }
 
 }  // namespace queen::query

@@ -19,44 +19,48 @@ struct FetchEntry {
   std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
   bool whole_appends = false;            // do not split the append that reaches `bytes_max`
   bool bounds_only = false;              // no message is read
-  // Batches that were stored as they arrived are not decoded, unless some of their messages are removed. The
-  // first may begin before `offset`. See Message::batch_records.
+  // If set, a Kafka batch that was stored as it arrived is returned without being decoded, unless some of its
+  // messages have been removed. The first batch may begin before `offset`. See Message::batch_records.
   bool stored_batches = false;
 };
 struct FetchEntryResponse {
-  // "", UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE or
-  // LAKE_RANGE_LOST. The last two have a `detail`.
+  // Empty, or one of UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING,
+  // LAKE_UNAVAILABLE and LAKE_RANGE_LOST. The last two come with a `detail`.
   std::string error;
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
-  std::uint64_t first_readable = 0;       // no lower offset can be read; the next ones may have expired too
+  // No lower offset can be read. With a lake, some higher offsets may have expired as well.
+  std::uint64_t first_readable = 0;
   std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
   std::string detail = {};
-  bool compacted = false;  // it has a base from `first_readable` to `log_start`, where offsets have gaps
+  // Whether the partition has a base from `first_readable` to `log_start`, in which offsets have gaps.
+  bool compacted = false;
 
-  // An empty payload counts as 1.
+  // Returns the total size of the payloads, in which an empty payload counts as 1 byte.
   std::uint64_t payload_bytes() const {
     std::uint64_t bytes = 0;
     for (const Message& message : messages.messages)
       bytes += std::max<std::size_t>(message.payload.size(), 1);
     return bytes;
   }
-  // An estimate of its size as JSON.
+  // Returns an estimate of the size of this response as JSON.
   std::uint64_t rendered_bytes() const { return 160 + 100 * messages.messages.size() + messages.bytes(); }
 };
 using FetchResults = std::vector<FetchEntryResponse>;
 
-// Of all entries of a fetch together.
+// The limits that all entries of one fetch share.
 struct FetchLimits {
-  // Of payloads. Once it is spent, each entry returns only its first message, or none if the limit is strict.
+  // Limits the bytes of payloads. Once it is reached, each further entry returns only its first message, or
+  // no message if `strict` is set.
   std::uint64_t bytes_max = UINT64_MAX;
   bool strict = false;
-  std::uint64_t response_bytes_max =
-      UINT64_MAX;                    // of rendered_bytes(); once it is spent, entries return nothing
+  // Limits the sum of rendered_bytes(). Once it is reached, further entries return no messages.
+  std::uint64_t response_bytes_max = UINT64_MAX;
   bool log_only = false;             // reads neither the lake nor the base of a compacted partition
   ResponseBudget* budget = nullptr;  // is charged for the messages that wait while the lake is read
-  // If set, the remaining entries return nothing once the reads have used kCpuUsMax of its processor time.
-  // Few bytes can take long to read, if they are parts of large appends.
+  // If set, the remaining entries return no messages once the thread has spent kCpuUsMax of processor time on
+  // the fetch. A limit in bytes is not enough, because a small message may be part of a large append, which
+  // is decoded whole.
   Clock* clock = nullptr;
   static constexpr std::int64_t kCpuUsMax = 500'000;
 };
@@ -71,7 +75,8 @@ struct OffsetEntryResponse {
   // The offset and timestamp of the first message at or after since_us; empty if there is none.
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
-  // With readBeyondRetention, `log_start` is 0 unless `since_us` precedes the history.
+  // With readBeyondRetention, `log_start` is the first offset in the lake if `since_us` precedes the history,
+  // and otherwise 0, because only a search from the beginning finds where the history starts.
   std::uint64_t high_watermark = 0, log_start = 0;
 };
 

@@ -15,14 +15,14 @@ namespace queen::query {
 struct GroupCursor {
   std::string queue, group, partition;
   Uuid partition_id;
-  std::optional<store::LeaseId> lease_id;           // of the live lease
+  std::optional<store::LeaseId> lease_id;           // empty unless the cursor has a live lease
   std::uint64_t total_consumed = 0;                 // messages
   std::uint64_t lag = 0;                            // retained messages after the cursor, and redriven ones
-  std::int64_t oldest_us = 0;                       // timestamp of the first after the cursor, if any
-  std::int64_t lag_us = 0;                          // its age
+  std::int64_t oldest_us = 0;                       // when the first message after the cursor was pushed
+  std::int64_t lag_us = 0;                          // the age of the first message after the cursor
   bool implied = false;                             // the group has not read the partition yet
   store::GroupKind kind = store::GroupKind::queen;  // set by lagging()
-  std::optional<Limit> limit{};                     // that its messages wait for
+  std::optional<Limit> limit{};                     // the limit that holds back the cursor's messages
 };
 // A group on one queue.
 struct GroupOnQueue {
@@ -33,7 +33,7 @@ struct GroupOnQueue {
   std::uint64_t partitions = 0, partitions_behind = 0, lag = 0;
   std::int64_t lag_us_max = 0;
   bool consumed = false;         // has consumed at least one message
-  std::optional<Limit> limit{};  // the highest of the cursors
+  std::optional<Limit> limit{};  // the highest Limit among the cursors
 };
 struct PositionRequest {
   std::string queue, partition;

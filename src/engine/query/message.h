@@ -16,8 +16,9 @@
 
 namespace queen::query {
 
-// Where a read continues after it has waited for the lake: in work that is passed to `post`, which may block
-// on the disk. Without `post`, a read that needs the lake fails at once with lake_unavailable.
+// Says on which thread a read continues after it has waited for the lake. The rest of the read is passed to
+// `post`, and may block on the disk. Without `post`, a read that needs the lake fails at once with
+// lake_unavailable.
 struct Resume {
   std::function<void(UniqueFunction<void()> work)> post = {};
 };
@@ -32,13 +33,13 @@ struct Message {
   std::optional<std::string_view> producer_sub;
   bool null_payload = false;
   bool encrypted = false;    // stored encrypted; stays true after decryption
-  std::string_view payload;  // read it with MessageContent::of(); the envelope before decryption
-  // Only with FetchEntry::stored_batches. If not 0, `payload` is a Kafka record batch of that many messages
-  // from `offset` on, and the ids are not set.
+  std::string_view payload;  // read it with MessageContent::of(); until decryption, it is the envelope
+  // Is 0 unless FetchEntry::stored_batches was set. If it is not 0, `payload` is a Kafka record batch of that
+  // many messages from `offset` on, and the ids are not set.
   std::uint32_t batch_records = 0;
 
   std::uint64_t end_offset() const { return offset + std::max(batch_records, 1U); }  // exclusive
-  // The size of its fields of variable length in a JSON response.
+  // Returns the bytes that the message's fields of variable length take in a JSON response.
   std::uint64_t rendered_bytes() const {
     return rendered_payload_bytes(payload) + json_escaped_bytes(transaction_id) +
            json_escaped_bytes(producer_sub.value_or(""));
@@ -49,7 +50,7 @@ struct Messages {
   std::vector<std::shared_ptr<const Bytes>> buffers;
   std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
 
-  // The sum of their rendered_bytes().
+  // Returns the sum of rendered_bytes() over the messages.
   std::uint64_t bytes() const {
     std::uint64_t sum = 0;
     for (const Message& message : messages) sum += message.rendered_bytes();

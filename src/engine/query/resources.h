@@ -22,15 +22,17 @@ namespace queen::query {
 // Unconsumed messages, including leased ones.
 struct Backlog {
   std::int64_t messages = 0, processing = 0;
-  std::uint64_t partitions = 0;           // that have any
-  std::optional<std::int64_t> oldest_at;  // timestamp of the oldest
+  std::uint64_t partitions = 0;           // the partitions that have such messages
+  std::optional<std::int64_t> oldest_at;  // the timestamp of the oldest message
   std::string oldest_partition;
 };
 
-// With `compacted`, the group takes leases and its next record is in the base, which pops cannot read.
+// Why a group does not advance in a partition. `compacted` means that the group takes leases and its next
+// record is in the base of a compacted partition, which pops cannot read.
 enum class StallCause : std::uint8_t { held_lease, expired_leases, failures, hold, compacted };
 
-// A read that made a pop by namespace or task turn to other queues (pipeline/unreadable_queues.h).
+// A failed read of a queue, after which a pop by namespace or task has turned to the other queues
+// (broker/pipeline/unreadable_queues.h).
 struct ReadFailure {
   std::string queue, group, partition, error;
 };
@@ -39,26 +41,29 @@ struct ReadFailure {
 struct Stall {
   StallCause cause;
   std::uint64_t partitions = 1;
-  // The rest describes the one with the largest backlog.
+  // The members below describe the stalled partition with the largest backlog.
   std::string partition{};
   std::uint64_t messages = 0;
   std::uint32_t attempts = 0;             // expired leases or failures of its head message
-  std::int64_t held_us = 0, left_us = 0;  // of a held lease
+  std::int64_t held_us = 0, left_us = 0;  // how long its lease has been held, and the time until it expires
   std::string error{};
 };
 
-// Why messages wait although consumers may be idle (limits.h). The later ones apply to more partitions.
+// Why messages wait although consumers may be idle (stats/limits.h). The values are ordered by reach: the
+// first two stop one partition, and the last two a whole group.
 BOOST_DEFINE_ENUM_CLASS(Limit, hold, partition_rate, concurrency, group_rate)
 
 // Divides the backlog of a group by what it waits for. Paused partitions are left out.
 struct GroupFlow {
   std::vector<Stall> stalls;
-  Backlog backlog;  // of the other partitions, which wait only for consumers; `processing` is not set
-  std::uint64_t leased_partitions = 0;  // among those
-  std::map<Limit, Backlog> limited{};   // likewise without `processing`; held partitions are also stalls
+  // The backlog of the partitions that wait only for consumers. Its `processing` is not set.
+  Backlog backlog;
+  std::uint64_t leased_partitions = 0;  // the partitions of `backlog` that have a live lease
+  // The backlog that waits for each limit, without `processing`. A held partition also appears in `stalls`.
+  std::map<Limit, Backlog> limited{};
 };
 
-// What a queue's maxSize is compared with.
+// The number of messages that counts against a queue's maxSize.
 struct BoundedSize {
   std::int64_t messages = 0, max_size = 0;
   std::optional<std::string> slowest_group{};
@@ -79,7 +84,7 @@ struct QueueCounts {
   std::map<std::string, GroupFlow, std::less<>> flows{};  // of the groups that have a backlog
   std::map<std::string, store::GroupKind, std::less<>> kafka_groups{};
   bool compacted = false;
-  std::map<std::string, Backlog> sinks{};  // if it is compacted: what each sink has yet to commit
+  std::map<std::string, Backlog> sinks{};  // for a compacted queue: what each sink has yet to commit
 };
 
 // Messages per second between two passes, over all nodes.
@@ -92,8 +97,8 @@ struct QueueSummaryView {
   store::QueueRow row;
   std::int64_t dead_letters = 0, retained_bytes = 0;  // always current
   std::optional<QueueCounts> counts;                  // empty until the first pass has ended
-  std::optional<QueueRates> rates;                    // empty until the second
-  std::optional<std::string> paused_partition{};      // the name of the first in `row.pauses`
+  std::optional<QueueRates> rates;                    // empty until the second pass has ended
+  std::optional<std::string> paused_partition{};      // the name of the first partition in `row.pauses`
   std::int32_t topic_partitions = 0;                  // 0 unless it is a declared Kafka topic
   bool keyed = false;
   std::int64_t dropped = 0, removed_dead_letters = 0;  // see store::QueueCounters
@@ -104,8 +109,9 @@ struct QueueSummaryView {
 // Message counts of one partition, or the sum over several.
 struct MessageStats {
   std::int64_t total = 0;  // retained
-  // Retained messages after the cursor of the slowest named group, else of queue mode; all if there is none.
-  // A group's redriven messages add to its backlog.
+  // The retained messages after the cursor of the slowest named group. Without a named group the cursor of
+  // queue mode counts, and without any cursor all messages do. A group's redriven messages add to its
+  // backlog.
   std::int64_t unconsumed = 0;
   std::int64_t processing = 0;  // inside live leases, at most `unconsumed`; each message counts once
   std::int64_t dead_letter = 0;
@@ -124,7 +130,7 @@ struct Attempts {
 
 struct PartitionQuery {
   std::string tenant, queue, partition;
-  std::optional<std::string> group;  // all if empty
+  std::optional<std::string> group;  // if empty, all groups are reported
 };
 struct PartitionReport;
 
@@ -178,7 +184,7 @@ struct BusyView {
 struct OverviewView {
   std::uint64_t queues = 0, partitions = 0, namespaces = 0, tasks = 0;
   MessageStats totals;
-  // Over the partitions with unconsumed messages; all 0 when there is none.
+  // The sum and the maximum of a lag over the partitions with unconsumed messages; 0 if there are none.
   struct Lag {
     std::int64_t sum = 0, max = 0;
   };
@@ -201,7 +207,8 @@ struct QueueActivity {
   std::int64_t consumed = 0;  // by all cursors together
   std::uint64_t leases = 0, leased_partitions = 0;
   std::int64_t leased_messages = 0;
-  std::uint64_t groups = 0;  // that are registered or have a cursor, including queue mode
+  // The groups that are registered or have a cursor, including queue mode.
+  std::uint64_t groups = 0;
   // Partitions that were written, or created, within the last hour, day or week.
   std::uint64_t written_in_hour = 0, written_in_day = 0, written_in_week = 0, created_in_day = 0;
   // The earliest and the latest of the partitions' last writes; empty if none was written.
@@ -227,7 +234,8 @@ struct MessageQuery {
   std::uint64_t limit = 200, offset = 0;
   std::uint64_t payload_bytes_max = 32ULL << 20;  // of the whole page
   Visibility visible{};
-  std::uint64_t id_bytes_max = 32ULL << 20;  // of its transaction ids as JSON; the page ends there
+  // The page ends where its transaction ids, as JSON, would exceed this size.
+  std::uint64_t id_bytes_max = 32ULL << 20;
 };
 
 struct QueueInfo {
@@ -241,7 +249,7 @@ struct MessageView {
   std::uint64_t offset = 0;
   std::uint64_t append_base = 0;  // first offset of its append
   std::int64_t created_at = 0;
-  // Empty if the message cannot be read from the log.
+  // If the message cannot be read, its id is empty and the members from here to `payload` are not set.
   std::optional<Uuid> id;
   std::string transaction_id;
   std::optional<Uuid> trace_id;
@@ -251,7 +259,7 @@ struct MessageView {
   bool payload_available = false;
   std::string payload;  // JSON text as the producer wrote it
 
-  // See MessageStatuses.
+  // The message's status, as MessageStatuses (browse/message_reads.h) derives it.
   MessageStatus status = MessageStatus::pending;
   std::optional<MessageStatus> queue_status;     // by the queue-mode cursor, if there is one
   std::uint32_t consumed_by = 0, groups = 0;     // named groups past this message, and in total
@@ -264,7 +272,7 @@ struct ModeView {
 struct MessagesView {
   std::vector<MessageView> messages;  // newest first by (timestamp, offset)
   ModeView mode;                      // of the queried queues
-  bool ended_early = false;           // at MessageQuery::id_bytes_max
+  bool ended_early = false;           // the page was cut at MessageQuery::id_bytes_max
 };
 
 struct SearchQuery;
@@ -272,7 +280,7 @@ struct SearchPage;
 
 struct MessageDetail {
   MessageView message;
-  std::optional<std::string> error;  // of its latest dead letter, else of its last failure
+  std::optional<std::string> error;  // from the message's latest dead letter, or else its last failure
   std::uint32_t retry_count = 0;     // failed acks and expired leases, in the group with the most
   struct Group {
     std::string name;
@@ -292,8 +300,8 @@ class Resources {
   virtual ~Resources() = default;
   virtual std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                          std::size_t partitions_max) = 0;
-  // Counts the messages that `group` has not completed; without a cursor, from where it will start. If no
-  // group is given, counts as MessageStats does.
+  // Counts the messages that `group` has not completed. In a partition where the group has no cursor, the
+  // count begins where the group will start. If no group is given, counts as MessageStats does.
   virtual RequestResult<std::optional<DepthView>> depth(const std::string& tenant, const std::string& queue,
                                                         const std::optional<std::string>& group) = 0;
   // Describes one partition (partition_report.h), and scans no other. Errors: not_found.
@@ -312,11 +320,11 @@ class Resources {
                                                   const std::optional<std::string>& queue) = 0;
   // Summarises the queues that match `filter`.
   virtual StatusView queue_status(const std::string& tenant, const QueueFilter& filter) = 0;
-  // Returns only the queues of queue_status(), which does not read their dead letters.
+  // Returns only the `queues` of queue_status(). It is cheaper, because it does not read the dead letters.
   virtual std::vector<QueueActivity> activity(const std::string& tenant, const QueueFilter& filter) = 0;
 
-  // The last three may wait for the lake, and then have the errors of LakeReader too. They borrow their
-  // arguments until they end.
+  // messages(), search() and message() may wait for the lake, and can then also fail with the errors of
+  // LakeReader. They borrow their arguments until they end.
 
   // Returns a page of messages. Uses 32 bytes for each of offset + limit messages, plus at most
   // `query.payload_bytes_max` of payloads and `query.id_bytes_max` of ids. A payload that does not fit is

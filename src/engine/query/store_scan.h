@@ -22,7 +22,8 @@ inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) 
 template <class Key, class Row>
 class RowScan {
  public:
-  // A step visits at most store::Bounds::scan_rows. `rows_per_step` lowers that, for large rows.
+  // Scans the rows whose keys start with `prefix`. A step visits at most store::Bounds::scan_rows rows; pass
+  // a lower `rows_per_step` if the rows are large.
   RowScan(const store::SharedStore& store, const store::Table<Key, Row>& table, BytesView prefix,
           std::size_t rows_per_step = SIZE_MAX)
       : store_(store),
@@ -30,7 +31,7 @@ class RowScan {
         rows_per_step_(std::min(rows_per_step, store.bounds().scan_rows.get())),
         prefix_(prefix),
         from_(prefix) {}
-  // The first row is at or above `from`.
+  // Makes the scan begin with the first key at or above `from`.
   void start_at(BytesView from) { from_ = Bytes(from); }
 
   // Visits the next batch as store::Table::each() does. Returns false when the scan has ended, because no
@@ -65,7 +66,7 @@ class PartitionScan {
  public:
   explicit PartitionScan(const store::SharedStore& store) : store_(store) {}
   PartitionScan(const store::SharedStore& store, store::QueueId queue) : store_(store), queue_(queue) {}
-  // The scan ends if the queue is deleted, even if another gets its name.
+  // The scan ends if the queue is deleted, even if a new queue is created with the same name.
   PartitionScan(const store::SharedStore& store, std::string_view tenant, std::string_view queue)
       : store_(store) {
     const auto view = store.read();
@@ -73,7 +74,7 @@ class PartitionScan {
     queue_ = found != nullptr ? found->id : store::QueueId{};
   }
 
-  // The first partition is at or above `from`.
+  // Makes the scan begin with the first partition whose id is at or above `from`.
   void start_at(Pid from) { from_ = from; }
   // Lets the scan of a queue pass over partitions that were last written before this time.
   void skip_older_than(std::optional<std::int64_t> us) { since_us_ = us; }
@@ -110,7 +111,9 @@ class PartitionScan {
 
 // Returns the first key above all keys that start with `prefix`, which must end with an encoded name.
 inline Bytes after_name(Bytes prefix) {
-  prefix.back() = '\1';  // 00 00 ends a name; a longer name has 00 FF or a non-zero byte there
+  // An encoded name ends with the bytes 00 00. A longer name has 00 FF or a non-zero byte in their place, so
+  // a key that ends with 00 01 lies between the two.
+  prefix.back() = '\1';
   return prefix;
 }
 
@@ -130,7 +133,7 @@ void each_name(const store::SharedStore& store, const store::Table<Key, Row>& ta
   }
 }
 
-// These run a scan to its end.
+// Each of the functions below runs one scan to its end.
 void each_row(const store::SharedStore& store, const auto& table, BytesView prefix, const auto& visit) {
   RowScan(store, table, prefix).run(visit);
 }

@@ -1,4 +1,5 @@
-// What a listing may show. Reads that page, rank or sum apply it first, so that no figure tells of the rest.
+// Says which rows a caller may see in a listing. Reads apply it before they page, rank or sum, so that no
+// count or position reveals a hidden row.
 #pragma once
 
 #include <functional>
@@ -8,11 +9,12 @@
 namespace queen::query {
 
 struct Visibility {
-  // Where a row belongs.
+  // The queue, partition and group to which a row belongs.
   struct Place {
-    std::optional<std::string_view> queue{}, partition{};  // empty: the row may be of any, so all are needed
-    std::optional<std::string_view> group{};               // empty: it is of no group
-    bool any_partition = false;  // asks whether some partition of the queue is visible
+    // An empty name means that the row may belong to any queue or partition, so all of them must be visible.
+    std::optional<std::string_view> queue{}, partition{};
+    std::optional<std::string_view> group{};  // empty if the row belongs to no group
+    bool any_partition = false;               // asks whether some partition of the queue is visible
   };
 
   bool everything() const { return !shows; }

@@ -44,7 +44,8 @@ void add_pins_of_dead_letters(const store::SharedStore& rows, const std::string&
   each_row(rows, store::kDlq, store::kDlq.prefix(tenant), visit);
 }
 
-// The keys name no tenant, so this seeks past the partitions of others, and past retained offsets.
+// The keys of redriven messages name no tenant, so the whole table is scanned. At a row of another tenant, or
+// one whose offset is still retained, the scan seeks past the other rows of that partition and group.
 void add_pins_of_redriven(const store::SharedStore& rows, const std::string& tenant,
                           std::vector<PinnedOffsets>& pins) {
   for (std::optional<Bytes> next = Bytes(); next;) {
@@ -85,19 +86,22 @@ void add_pins_of_leases(const store::SharedStore& rows, const std::string& tenan
 
 }  // namespace
 
-// Fills in the message's id and payload, as a row of version 1 has them. Returns false if it is unreadable.
+// For a dead letter whose message is in the log, copies the message's id and payload into `row`. Returns
+// false if the message cannot be read.
 bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& row, LastAppend& last) const {
   const auto offset = static_cast<std::uint64_t>(row.offset);
   const auto& messages = last.messages.messages;
   const auto has_message = [&] {
     return last.pid == row.pid && !messages.empty() && offset - messages.front().offset < messages.size();
   };
+
   if (!has_message() && reader_ != nullptr) {
     last = {row.pid, {}};  // frees the previous append first
     last.messages =
         reader_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
   }
   if (!has_message()) return false;
+
   const Message& message = messages[offset - messages.front().offset];
   row.message_id = message.id;
   row.payload =
@@ -105,10 +109,10 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
   return true;
 }
 
-// A dead letter that was created while the node lacked the key still holds the envelope.
+// Returns the dead letter with its payload read and decrypted, or nullopt if it has been deleted.
 std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) const {
   const auto name = store::kDlq.fields_of(key);
-  DeadLetter dead_letter{name.dlq_id, name.queue, std::nullopt, {}};
+  DeadLetter dead_letter{.id = name.dlq_id, .queue = name.queue, .partition = std::nullopt, .row = {}};
   {
     const auto view = store_.read();
     auto row = store::kDlq.get(view, store::Encoded{key});
@@ -117,6 +121,7 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
     if (const Pid pid = dead_letter.row.pid; view->partition(pid))
       dead_letter.partition = view->partition_name(pid);
   }
+
   if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
     if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and reclaimed meanwhile
     dead_letter.key_error = RequestError{
@@ -126,6 +131,7 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
             name.dlq_id.str(), dead_letter.row.offset, dead_letter.row.pid.value)};
     return dead_letter;
   }
+
   const auto [stored, encrypted] = DeadLetterPayload::decode(dead_letter.row.payload);
   if (!encrypted) return dead_letter;
   auto text = decryptor_.decrypt(name.tenant, stored);
@@ -146,8 +152,8 @@ bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterH
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
                                  const PageRange& range) const {
   DeadLetterPage out;
-  // Dead letters of one entry have the same time. Their offsets order them, so that a client that replays a
-  // page from its end keeps the order of each partition.
+  // Select the newest `offset + limit` keys. Dead letters of one log entry have the same time, and are then
+  // ordered by offset, so that a client that replays a page from its end keeps the order of each partition.
   std::set<std::tuple<std::int64_t, Pid, std::int64_t, Bytes>, std::greater<>> newest;
   const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
   each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
@@ -156,12 +162,15 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
     if (!range.visible.everything()) {
       const auto partition =
           view.partition(head.pid) ? std::optional(view.partition_name(head.pid)) : std::nullopt;
-      if (!range.visible({stored.key().queue, partition, head.group})) return;
+      if (!range.visible({.queue = stored.key().queue, .partition = partition, .group = head.group})) return;
     }
+
     ++out.total;
     newest.emplace(head.failed_at, head.pid, head.offset, stored.encoded_key);
     if (newest.size() > range.offset + range.limit) newest.erase(std::prev(newest.end()));
   });
+
+  // Read the selected dead letters, which may need the disk, without holding the store's lock.
   std::size_t bytes = 0;
   LastAppend last;
   const auto first =
@@ -191,7 +200,8 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
   return key ? read(*key, last) : std::nullopt;
 }
 
-// Leases count too, because they pin records in the same way, for as long as their holder likes.
+// Leases are counted too: like dead letters, they keep records below the partition's start from reclamation,
+// and a consumer can extend a lease indefinitely.
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   if (reader_ == nullptr) return 0;
   std::vector<PinnedOffsets> pins;
@@ -230,6 +240,7 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
                                                               std::string_view transaction_id) const {
   const auto pid = find_partition(store_, tenant, partition);
   if (!pid) return std::nullopt;
+
   OfMessage out;
   {
     const auto view = store_.read();
@@ -237,6 +248,7 @@ std::optional<DeadLetters::OfMessage> DeadLetters::of_message(const std::string&
     if (queue == nullptr) return std::nullopt;
     out.queue = queue->name;
   }
+
   const auto visit = [&](const store::View& view, const std::vector<Uuid>& ids) {
     for (const Uuid& id : ids) {
       const auto row = store::kDlq.find(view, {tenant, out.queue, id});

@@ -25,7 +25,8 @@ struct DeadLetter {
   std::optional<std::string> partition;  // its name; empty if it does not exist
   store::DeadLetterRow row;              // `payload` is decrypted; read it with MessageContent::of()
   bool stored_encrypted = false;
-  std::optional<RequestError> key_error{};  // the key is missing or the record damaged; `payload` is empty
+  // Set if this node lacks the encryption key or the log record is damaged. The payload is then empty.
+  std::optional<RequestError> key_error{};
 };
 struct DeadLetterFilter {
   std::optional<std::string> queue, group;  // empty = any
@@ -33,13 +34,13 @@ struct DeadLetterFilter {
   std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
   std::function<bool(std::string_view error)> error{};
 
-  // Checks all but `queue`. `head` is that of the encoded `row`.
+  // Checks every condition except `queue`. `row` is an encoded dead letter, and `head` its decoded head.
   bool matches(const store::View& view, const store::DeadLetterHead& head, BytesView row) const;
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
-  std::uint64_t total = 0;               // all that match
-  bool ended_early = false;              // at PageRange::bytes_max
+  std::uint64_t total = 0;               // the matching dead letters on all pages
+  bool ended_early = false;              // the page was cut at PageRange::bytes_max
 };
 
 // Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.

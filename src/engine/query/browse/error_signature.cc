@@ -47,6 +47,7 @@ struct Placeholder {
 Placeholder match_placeholder(std::string_view text) {
   if (matches_pattern(text, kUuidPattern) && ends_at(text, kUuidPattern.size()))
     return {kUuidPattern.size(), "<id>"};
+
   if (matches_pattern(text, kDatePattern)) {
     std::size_t size = kDatePattern.size();
     if (size + 1 < text.size() && text[size] == 'T' && is_digit(text[size + 1])) {
@@ -56,6 +57,7 @@ Placeholder match_placeholder(std::string_view text) {
     }
     if (ends_at(text, size)) return {size, "<date>"};
   }
+
   const auto word_end = std::ranges::find_if_not(text, is_word);
   const std::string_view word = text.substr(0, static_cast<std::size_t>(word_end - text.begin()));
   if (std::ranges::all_of(word, is_hex) && word.size() >= kHexWordMin) return {word.size(), "<id>"};
@@ -80,6 +82,7 @@ std::string error_signature(std::string_view error) {
       ++at;
       continue;
     }
+
     const bool begins = is_word(error[at]) && (at == 0 || !is_word(error[at - 1]));
     const Placeholder placeholder = begins ? match_placeholder(error.substr(at)) : Placeholder{};
     if (placeholder.size > 0)
@@ -88,6 +91,7 @@ std::string error_signature(std::string_view error) {
       out += error[at];
     at += std::max<std::size_t>(placeholder.size, 1);
   }
+
   if (!out.empty() && out.back() == ' ') out.pop_back();
   return out.empty() ? "(no message)" : first_characters(out, kSignatureCharactersMax);
 }

@@ -19,7 +19,7 @@ void copy_metadata(const Message& message, MessageView& view) {
   view.null_payload = message.null_payload;
 }
 
-// The ranges of both arguments are disjoint and ascending.
+// Returns the offsets of `ranges` that are not in `removed`. Each argument must be disjoint and ascending.
 OffsetRanges ranges_without(const OffsetRanges& ranges, const OffsetRanges& removed) {
   OffsetRanges out;
   auto next = removed.begin();
@@ -36,14 +36,15 @@ OffsetRanges ranges_without(const OffsetRanges& ranges, const OffsetRanges& remo
 
 }  // namespace
 
-// Copies messages into the rows of a page, within its limits. The rows are filled partition by partition, not
-// in their order, so the page is shortened from its end whenever the ids so far do not fit.
+// Copies messages into the rows of a page, within the page's limits in bytes. Rows are filled partition by
+// partition, and not in the page's order. So whenever the transaction ids exceed their limit, rows are
+// dropped from the end of the page, whether or not they have been filled.
 class MessageReads::PageFill {
  public:
   PageFill(std::span<MessageView> rows, std::uint64_t payload_bytes_max, std::uint64_t id_bytes_max)
       : rows_(rows), payload_bytes_left_(payload_bytes_max), id_bytes_max_(id_bytes_max) {}
 
-  // The rows that the page still has. The first one always stays.
+  // Returns the number of rows that have not been dropped. The first row is never dropped.
   std::size_t size() const { return rows_.size(); }
   bool has(const MessageView& row) const { return &row < rows_.data() + rows_.size(); }
 
@@ -90,6 +91,7 @@ MessageReads::Queues MessageReads::queues_of(const std::string& tenant, const Me
     if (!query.visible({.queue = name, .any_partition = true})) return;
     out[name] = std::make_shared<const QueueInfo>(QueueInfo{name, std::move(row)});
   };
+
   if (query.queue) {
     if (auto row = store::kQueues.get(store_.read(), {tenant, *query.queue}))
       take(*query.queue, *std::move(row));
@@ -109,8 +111,11 @@ Task<RequestResult<MessagesView>> MessageReads::messages(const std::string& tena
                                                          const Resume& resume) {
   Readers readers;
   const Queues queues = queues_of(tenant, query);
-  NewestQuery wanted{
-      tenant, {}, query.partition, {query.from_us, query.to_us - 1}, query.offset + query.limit};
+  NewestQuery wanted{.tenant = tenant,
+                     .queues = {},
+                     .partition = query.partition,
+                     .times = {.from = query.from_us, .to = query.to_us - 1},
+                     .count = query.offset + query.limit};
   for (const auto& queue : queues) {
     add_registered(tenant, queue.first, readers);
     wanted.queues.push_back(queue.first);
@@ -122,9 +127,11 @@ Task<RequestResult<MessagesView>> MessageReads::messages(const std::string& tena
       if (!query.status) return OffsetRanges{all};
       return MessageStatuses(store_, clock_, pid, all.first, all.last).with(*query.status, all);
     };
+
   const auto newest = co_await reader_.newest(wanted, resume);
   if (!newest) co_return newest.error();
   const auto locations = std::span(*newest).subspan(std::min<std::size_t>(query.offset, newest->size()));
+
   MessagesView out;
   const auto filled = co_await fill_page(tenant, queues, query, locations, resume, readers, out);
   if (!filled) co_return filled.error();
@@ -137,8 +144,11 @@ std::optional<MessageReads::NamedPartition> MessageReads::partition_of(const std
   const auto view = store_.read();
   const store::Queue* queue = queue_of_partition(view, pid);
   if (queue == nullptr || queue->tenant != tenant) return std::nullopt;
-  return NamedPartition{pid, queue->hash, *view->partition(pid), queue->name,
-                        std::string(view->partition_name(pid))};
+  return NamedPartition{.pid = pid,
+                        .queue_id = queue->hash,
+                        .row = *view->partition(pid),
+                        .queue = queue->name,
+                        .name = std::string(view->partition_name(pid))};
 }
 
 MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_ptr<const QueueInfo> queue,
@@ -150,6 +160,7 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
   out.offset = static_cast<std::uint64_t>(location.offset);
   out.append_base = out.offset - location.in_append;
   out.created_at = location.timestamp;
+
   out.status = statuses.of(location.offset);
   out.queue_status = statuses.in_queue_mode(location.offset);
   for (const CursorState& cursor : statuses.cursors()) {
@@ -160,21 +171,25 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
   return out;
 }
 
-// A damaged message is left without an id, one whose key is missing without a payload, and one that has been
-// removed since it was selected without a queue.
+// Reads the messages of the rows in `ascending`, which are all of one partition. The row of a damaged message
+// gets no id, and that of a message whose key is missing no payload. If a message has been removed since it
+// was selected, its row's `queue` is set to null, which tells the caller to drop the row.
 Task<RequestResult<void>> MessageReads::read_into(Pid pid, std::span<MessageView* const> ascending,
                                                   const Resume& resume, PageFill& fill) {
   for (std::size_t next = 0, end = 0; next < ascending.size();) {
+    // The rows from `next` to `end` have consecutive offsets, so one scan can read them.
     const std::uint64_t from = ascending[next]->offset;
     while (end < ascending.size() && ascending[end]->offset == from + (end - next)) ++end;
     const auto visit = [&](const Message& message, Reader::Payload payload) {
       fill.fill(*ascending[next + (message.offset - from)], message, payload);
       return true;
     };
-    const Reader::ScanRange range{from, from + (end - next)};
+
+    const Reader::ScanRange range{.from = from, .end = from + (end - next)};
     auto scanned = co_await in_loop(reader_.scan(pid, range, resume, visit));
     if (!scanned && scanned.error().code != ErrorCode::internal) co_return scanned.error();
-    if (!scanned) scanned = Reader::Scanned{from + 1, 1};
+    if (!scanned) scanned = Reader::Scanned{.next = from + 1, .unreadable = 1};
+
     for (; next < end && ascending[next]->offset < scanned->next; ++next)
       if (!ascending[next]->id && scanned->unreadable == 0) ascending[next]->queue = nullptr;
   }
@@ -187,7 +202,7 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
                                                   const Resume& resume, Readers& readers, MessagesView& out) {
   std::vector<MessageView>& page = out.messages;
   page.resize(locations.size());
-  std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // newest first
+  std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // indexes into the page, newest first
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
 
   PageFill fill(page, query.payload_bytes_max, query.id_bytes_max);
@@ -195,10 +210,12 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
     const auto partition = partition_of(tenant, Pid{number});
     const auto queue = partition ? queues.find(partition->queue) : queues.end();
     if (queue == queues.end()) continue;
+
     const std::int64_t first = locations[newest_first.back()].offset;
     const MessageStatuses statuses(store_, clock_, partition->pid, first,
                                    locations[newest_first.front()].offset);
     for (const CursorState& cursor : statuses.cursors()) readers.add(cursor.group.str());
+
     std::vector<MessageView*> ascending;
     for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
@@ -208,6 +225,7 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
       if (fill.has(page[*at])) ascending.push_back(&page[*at]);
     }
+
     const auto read = co_await in_loop(read_into(partition->pid, ascending, resume, fill));
     if (!read) co_return read;
   }
@@ -222,6 +240,7 @@ Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, c
   MessageQuery named;
   named.queue = query.queue;
   const Queues queues = queues_of(query.tenant, named);
+
   std::optional<NamedPartition> partition;
   std::optional<MessageStatuses> statuses;
   const auto describe = [&](Pid pid, const Message& message) -> std::optional<MessageView> {
@@ -231,19 +250,23 @@ Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, c
       if (partition) statuses.emplace(store_, clock_, pid, offset, partition->row.last_offset);
     }
     if (!partition || queues.empty()) return std::nullopt;
+
     const auto append =
         reader_.locate_append(pid, partition->queue_id, message.offset).value_or(std::nullopt);
     const auto number = static_cast<std::uint32_t>(append ? message.offset - append->base_offset : 0);
-    MessageView view =
-        view_of(*partition, queues.begin()->second, {message.ts_us, offset, pid, number}, *statuses);
+    const MessageLocation location{
+        .timestamp = message.ts_us, .offset = offset, .pid = pid, .in_append = number};
+    MessageView view = view_of(*partition, queues.begin()->second, location, *statuses);
     copy_metadata(message, view);
     view.payload = message.payload;
     view.payload_available = true;
     if (view.status == MessageStatus::processing) view.lease_expires_at = statuses->leased_until(offset);
     return view;
   };
-  // Searches can keep a core busy for minutes, so they share one thread that yields to the write path. An
-  // admin thread cannot do that: it holds the store lock for longer, and could not raise its priority again.
+
+  // Searches can keep a core busy for minutes, so they share one thread of reduced priority. An admin thread
+  // cannot be used for this: it holds the store's lock for longer, which at a low priority would delay
+  // writes, and a thread cannot raise its priority again.
   co_await resume_on(searcher_.executor);
   run_in_background();
   Resume here;
@@ -253,6 +276,8 @@ Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, c
   co_return co_await step.run();
 }
 
+// Sets the error and the retry count of `out`: from the cursors, or for a dead-lettered message from its
+// latest dead letter.
 void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
@@ -267,6 +292,7 @@ void MessageReads::add_failures(const std::string& tenant, const NamedPartition&
       return true;
     });
   }
+
   std::int64_t latest = -1;
   const auto visit = [&](const store::View& view, const store::DlqByPosKey& at,
                          const std::vector<Uuid>& ids) {
@@ -291,15 +317,18 @@ Task<RequestResult<std::optional<MessageDetail>>> MessageReads::message(const st
   const auto pid = find_partition(store_, tenant, partition_text);
   const auto partition = pid ? partition_of(tenant, *pid) : std::nullopt;
   if (!partition) co_return none;
+
   const auto is_late = [&] { return clock_.mono_us() >= deadline_mono_us; };
   const auto located = co_await reader_.find(*pid, transaction_id, is_late, resume);
   if (!located) co_return located.error();
   if (!*located) co_return none;
   const MessageLocation& location = **located;
+
   MessageQuery query;
   query.queue = partition->queue;
   const Queues queues = queues_of(tenant, query);
   if (queues.empty()) co_return none;
+
   const MessageStatuses statuses(store_, clock_, partition->pid, location.offset, location.offset);
   MessageDetail out;
   out.message = view_of(*partition, queues.begin()->second, location, statuses);
@@ -310,12 +339,15 @@ Task<RequestResult<std::optional<MessageDetail>>> MessageReads::message(const st
   if (out.message.queue == nullptr) co_return none;
   if (!out.message.id)
     co_return RequestError{ErrorCode::internal, "the message cannot be read: its record is damaged"};
+
   Readers readers;
   add_registered(tenant, partition->queue, readers);
   for (const CursorState& cursor : statuses.cursors()) {
     readers.add(cursor.group.str());
-    out.groups.push_back({cursor.group.str(), cursor.committed, statuses.consumed(cursor, location.offset),
-                          cursor.lease_expires});
+    out.groups.push_back({.name = cursor.group.str(),
+                          .committed = cursor.committed,
+                          .consumed = statuses.consumed(cursor, location.offset),
+                          .lease_expires_at = cursor.lease_expires});
   }
   out.mode = readers.mode();
   add_failures(tenant, *partition, statuses, out);
@@ -331,7 +363,8 @@ MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, 
   }
   completed_to_ = consumed_to(cursors_);
   leased_ = leased_ranges(cursors_);
-  // The keys of both tables are alike.
+
+  // Collects offsets from kDlqByPos or kRedriven, which have the same type of key.
   const auto offsets_in = [&](const auto& table, BytesView prefix) {
     OffsetRanges out;
     each_row(store, table, prefix, [&](const store::DlqByPosKey& at) {
@@ -341,6 +374,7 @@ MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, 
     return out;
   };
   dead_ = offsets_in(store::kDlqByPos, store::kDlqByPos.prefix(pid));
+
   for (const CursorState& cursor : cursors_) {
     if (cursor.redriven == 0) continue;
     OffsetRanges& own = redriven_by_group_[cursor.group.str()];

@@ -44,7 +44,7 @@ class MessageStatuses {
 // Implements the message methods of Resources.
 class MessageReads {
  public:
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   MessageReads(const Reader& reader, Clock& clock, SearchThread search_thread)
       : reader_(reader), clock_(clock), searcher_{search_thread} {}
 

@@ -24,7 +24,12 @@ std::optional<SearchCursor> SearchCursor::parse(std::string_view text) {
     if (part < 0 || part > INT64_MAX / 2) return std::nullopt;
     rest.remove_prefix(std::min(static_cast<std::size_t>(end - rest.data()) + 1, rest.size()));
   }
-  const SearchCursor cursor{Pid{static_cast<std::uint64_t>(parts[0])}, parts[1], parts[2], parts[3]};
+
+  // Formatting the cursor again rejects all that the loop has let pass, such as missing or trailing parts.
+  const SearchCursor cursor{.pid = Pid{static_cast<std::uint64_t>(parts[0])},
+                            .offset = parts[1],
+                            .until_us = parts[2],
+                            .bytes_done = parts[3]};
   return cursor.text() == text ? std::optional(cursor) : std::nullopt;
 }
 
@@ -42,18 +47,23 @@ MessageSearch::MessageSearch(const Reader& reader, SearchThread& thread, const R
 
 Task<RequestResult<SearchPage>> MessageSearch::run() {
   if (const auto begun = begin(); !begun) co_return begun.error();
+
   std::optional<store::Partition> row = next_partition();
   while (row) {
     const auto searched = co_await in_loop(search_partition(*row));
     if (!searched) co_return searched.error();
     if (at_.offset > row->last_offset) {
-      at_ = {Pid{at_.pid.value + 1}, 0, at_.until_us, at_.bytes_done + row->retained_bytes};
+      at_ = {.pid = Pid{at_.pid.value + 1},
+             .offset = 0,
+             .until_us = at_.until_us,
+             .bytes_done = at_.bytes_done + row->retained_bytes};
       row = next_partition();
     }
     if (must_stop()) break;
   }
   if (!row) co_return std::move(page_);
 
+  // The step has ended inside the queue. Estimate the progress from the bytes of the partitions.
   const auto share = [](std::int64_t part, std::int64_t whole) {
     return static_cast<double>(part) / static_cast<double>(std::max<std::int64_t>({whole, part, 1}));
   };
@@ -69,10 +79,12 @@ RequestResult<void> MessageSearch::begin() {
   const auto view = reader_.store().read();
   const store::Queue* queue = view->find_queue(query_.tenant, query_.queue);
   if (queue == nullptr) return RequestError{ErrorCode::not_found, "there is no queue of this name"};
+
   const store::QueueCounters counters = view->counters(queue->id);
-  scope_ = {queue->id, std::nullopt, counters.retained_bytes};
+  scope_ = {.queue = queue->id, .only = std::nullopt, .bytes = counters.retained_bytes};
   at_.until_us = std::max(log_time_us(view, clock_), counters.last_push_us) + 1;
   if (query_.cursor) at_ = *query_.cursor;
+
   if (!query_.partition) return {};
   scope_.only = view->find_partition(queue->id, *query_.partition);
   if (!scope_.only) return RequestError{ErrorCode::not_found, "the queue has no partition of this name"};
@@ -80,7 +92,8 @@ RequestResult<void> MessageSearch::begin() {
   return {};
 }
 
-// Moves the cursor past deleted partitions and messages, and returns the partition that it is then in.
+// Moves the cursor past deleted partitions and removed messages. Returns the partition in which the cursor
+// then is, or nullopt at the end of the search.
 std::optional<store::Partition> MessageSearch::next_partition() {
   const auto view = reader_.store().read();
   const auto pid = scope_.only ? scope_.only : view->next_partition(scope_.queue, at_.pid);
@@ -104,17 +117,19 @@ Task<RequestResult<std::int64_t>> MessageSearch::offset_at(const store::Partitio
   co_return static_cast<std::int64_t>(found->offset);
 }
 
-// Leaves the cursor after the last offset, unless the step must stop first.
+// Searches the cursor's partition, and leaves the cursor after its last offset, unless the step ends first.
 Task<RequestResult<void>> MessageSearch::search_partition(const store::Partition& row) {
   const auto first = co_await offset_at(row, query_.from_us);
   if (!first) co_return first.error();
   const std::int64_t to_us = std::min(query_.to_us, at_.until_us);
   const auto end = co_await offset_at(row, to_us);
   if (!end) co_return end.error();
+
   for (at_.offset = *first; at_.offset < *end;) {
     const auto read = co_await in_loop(read_next(*end));
     if (!read || (at_.offset < *end && must_stop())) co_return read;
   }
+
   at_.offset = row.last_offset + 1;
   co_await pace();
   co_return RequestResult<void>();
@@ -125,22 +140,28 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
   const auto examine = [&](Message message, Reader::Payload payload) {
     ++page_.scanned;
     if (query_.id && message.transaction_id != *query_.id && message.id != message_id_) return true;
+
     const auto text = payload();
     if (!text) {
       key_error = text.error();
       return false;
     }
-    // The limit of a read does not bound the work on payloads that are compressed singly, or decoded.
+
+    // The limit of a read counts stored bytes, so it does not bound the work of decompressing or decoding
+    // payloads. After such work, the step's deadline is checked for each message.
     const bool expanded = text->size() > message.payload.size();
     message.payload = *text;
     const bool decoded = add_if_match(message);
     return !is_full() && !((expanded || decoded) && must_stop());
   };
-  const Reader::ScanRange range{static_cast<std::uint64_t>(at_.offset), static_cast<std::uint64_t>(end),
-                                reader_.bounds().search_read_bytes};
+
+  const Reader::ScanRange range{.from = static_cast<std::uint64_t>(at_.offset),
+                                .end = static_cast<std::uint64_t>(end),
+                                .bytes_max = reader_.bounds().search_read_bytes};
   const auto scanned = co_await reader_.scan(at_.pid, range, resume_, examine);
   if (!scanned) co_return scanned.error();
   if (key_error) co_return *std::move(key_error);
+
   at_.offset = static_cast<std::int64_t>(scanned->next);
   page_.unreadable += scanned->unreadable;
   co_await pace();
@@ -163,6 +184,7 @@ bool MessageSearch::matches_content(BytesView payload, std::optional<std::string
   };
   if (query_.key && content.key != query_.key) return false;
   if (query_.header && std::ranges::none_of(content.headers, is_wanted)) return false;
+
   if (!query_.pointer) return true;
   if (content.binary && !query_.decode) return false;
   if (content.binary) decoded = query_.decode(content.value);
@@ -177,6 +199,7 @@ bool MessageSearch::matches_value(const JsonValue& found) const {
   return number && machine::Decimal::compare(*number, *number_) == 0;
 }
 
+// Once the search has worked for kTurnUs, gives the thread to other searches, for as long as the pacer asks.
 Task<void> MessageSearch::pace() {
   constexpr std::int64_t kTurnUs = 250;
   const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;

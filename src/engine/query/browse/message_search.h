@@ -21,11 +21,12 @@ namespace queen::query {
 struct SearchCursor {
   Pid pid;
   std::int64_t offset = 0;      // the next to examine
-  std::int64_t until_us = 0;    // when the search began; later messages are left out, so that it ends
+  std::int64_t until_us = 0;    // when the search began; later messages are left out, or it might never end
   std::int64_t bytes_done = 0;  // of the partitions before `pid`
 
   std::string text() const;
-  // Returns nullopt if `text` is malformed. A forged cursor reaches only the queue that is searched.
+  // Returns nullopt if `text` is malformed. A cursor needs no signature: it names no queue, and a search
+  // visits only the partitions of the queue in its query.
   static std::optional<SearchCursor> parse(std::string_view text);
 };
 
@@ -42,16 +43,18 @@ struct SearchQuery {
   std::function<std::string(BytesView value)> decode{};
 
   std::optional<SearchCursor> cursor;
-  // A step ends once it has reached one of these.
+  // A step ends once it has `limit` matches, `payload_bytes_max` bytes of them, or has run for `step_us`.
   std::uint64_t limit = 100, payload_bytes_max = 8 << 20;
   std::int64_t step_us = 50 * kMsUs;
 };
 
 struct SearchPage {
   std::vector<MessageView> messages;
-  std::optional<SearchCursor> next;           // empty at the end
-  double progress = 1;                        // 0..1, estimated from the sizes of the partitions
-  std::uint64_t scanned = 0, unreadable = 0;  // messages of this step; the latter are in damaged records
+  std::optional<SearchCursor> next;  // empty at the end
+  double progress = 1;               // 0..1, estimated from the sizes of the partitions
+  // The messages that this step has examined, and those that it has skipped because their records are
+  // damaged.
+  std::uint64_t scanned = 0, unreadable = 0;
 };
 
 // The thread that a replica's searches share.
@@ -60,14 +63,15 @@ struct SearchThread {
   Pacer& pacer;
 };
 
-// One step, on the search thread. It blocks on the disk, holds the store lock for one partition's row at a
-// time, and keeps about Bounds::search_read_bytes of messages in memory, or one larger append.
+// Runs one step of a search, on the search thread. It blocks on the disk, holds the store lock for one
+// partition's row at a time, and keeps about Bounds::search_read_bytes of messages in memory, or one larger
+// append.
 class MessageSearch {
  public:
   // Returns the view of a decrypted match, or nullopt if its partition has been deleted.
   using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
 
-  // The arguments outlive it.
+  // The arguments must outlive this object.
   MessageSearch(const Reader& reader, SearchThread& thread, const Resume& resume, const SearchQuery& query,
                 Describe describe);
 
@@ -87,7 +91,7 @@ class MessageSearch {
   Task<RequestResult<void>> search_partition(const store::Partition& row);
   Task<RequestResult<std::int64_t>> offset_at(const store::Partition& row, std::int64_t time_us) const;
   Task<RequestResult<void>> read_next(std::int64_t end);
-  // Returns whether it has called SearchQuery::decode.
+  // Adds the message to the page if it matches. The result says only whether SearchQuery::decode was called.
   bool add_if_match(const Message& decrypted);
   // Sets `decoded` if it needs the JSON of a binary value.
   bool matches_content(BytesView payload, std::optional<std::string>& decoded) const;

@@ -12,15 +12,22 @@ namespace queen::query {
 RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max) {
-  constexpr std::size_t kRowsPerLock = 128;  // apply waits for that long
-  DeadLetterFilter wanted{std::nullopt, filter.group, filter.partition, filter.from_us, filter.to_us};
+  constexpr std::size_t kRowsPerLock = 128;  // apply waits while the scan holds the store's lock
+  DeadLetterFilter wanted{.queue = std::nullopt,
+                          .group = filter.group,
+                          .partition = filter.partition,
+                          .from_us = filter.from_us,
+                          .to_us = filter.to_us};
   if (filter.error || filter.signature)
     wanted.error = [&filter](std::string_view error) {
       return (!filter.error || error.find(*filter.error) != std::string_view::npos) &&
              (!filter.signature || error_signature(error) == filter.signature);
     };
+
   RedriveSelection out;
-  // Ids do not give the order: they are random within a millisecond, and come from the clocks of all nodes.
+  // The table is ordered by id, which is not the order of failure: ids are random within a millisecond, and
+  // come from the clocks of all nodes. So the oldest matches are collected in a heap, whose top is the
+  // newest.
   std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
   const auto visit = [&](const store::View& view,
                          const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
@@ -39,6 +46,7 @@ RedriveSelection select_for_redrive(const store::SharedStore& store, std::string
     return true;
   };
   RowScan(store, store::kDlq, store::kDlq.prefix(tenant, queue), kRowsPerLock).run(visit);
+
   for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())
     out.oldest[oldest.size() - 1] = std::get<Uuid>(oldest.top());
   return out;

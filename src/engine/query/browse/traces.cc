@@ -16,7 +16,11 @@ std::optional<TraceEvent> read_trace(const store::View& view, BytesView key) {
   const auto name = store::kTraces.fields_of(key);
   auto row = store::kTraces.get(view, store::Encoded{key});
   if (!row) return std::nullopt;
-  TraceEvent event{name.pid, std::nullopt, std::nullopt, name.transaction_id, *std::move(row)};
+  TraceEvent event{.pid = name.pid,
+                   .queue = std::nullopt,
+                   .partition = std::nullopt,
+                   .transaction_id = name.transaction_id,
+                   .row = *std::move(row)};
   if (!event.pid) return event;
   if (const store::Queue* queue = queue_of_partition(view, *event.pid)) {
     event.queue = queue->name;
@@ -25,7 +29,7 @@ std::optional<TraceEvent> read_trace(const store::View& view, BytesView key) {
   return event;
 }
 
-// Each of these fields may be as long as a request.
+// Returns the size of the fields that a client chooses, each of which may be as long as a whole request.
 std::size_t text_bytes(const store::TraceRow& row) {
   std::size_t bytes = row.data.size() + row.event_type.size();
   for (const auto* field : {&row.message_id, &row.group, &row.worker}) bytes += *field ? (*field)->size() : 0;
@@ -55,14 +59,16 @@ TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, co
     else
       return stored.row();
   };
+
   TracePage out;
   each_row(store_, table, prefix, [&](const store::View& view, const store::Stored<Key, Row>& stored) {
     if (shows_trace(range.visible, view, key_of(stored))) ++out.total;
   });
   if (range.offset >= out.total) return out;
+
   const std::uint64_t end = out.total - range.offset;  // of the page, in ascending order
   const std::uint64_t begin = end - std::min<std::uint64_t>(end, range.limit);
-  std::vector<Bytes> keys;  // in `traces`
+  std::vector<Bytes> keys;  // the page's keys in kTraces, in ascending order
   std::uint64_t at = 0;
   each_row(store_, table, prefix, [&](const store::View& view, const store::Stored<Key, Row>& stored) {
     if (!shows_trace(range.visible, view, key_of(stored)) || at++ < begin) return true;
@@ -70,6 +76,7 @@ TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, co
     keys.emplace_back(key_of(stored));
     return true;
   });
+
   std::size_t bytes = 0;
   for (auto key = keys.rbegin(); key != keys.rend(); ++key) {
     out.ended_early = bytes > range.bytes_max;
@@ -101,6 +108,7 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   each_row(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name),
            [&](const store::View& view, const store::TraceNameKey& at, const Bytes& trace) {
              if (!shows_trace(visible, view, trace)) return;
+             // Without its trailing sequence number, the key of a trace identifies the message.
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
              out.last_seen = at.created_at;
@@ -116,6 +124,7 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
     if (out.total >= range.offset && wanted.size() < range.limit) wanted.push_back(name);
     ++out.total;
   };
+
   if (range.visible.everything()) {
     each_name(store_, store::kTraceNames, tenant, &store::TraceNameKey::name, add);
   } else {
@@ -125,6 +134,7 @@ TraceNamesPage Traces::names(const std::string& tenant, const PageRange& range) 
                if (at.name != last && shows_trace(range.visible, view, trace)) add(last = at.name);
              });
   }
+
   for (const std::string& name : wanted) {
     TraceName summary = name_summary(tenant, name, range.visible);
     if (summary.traces > 0) out.names.push_back(std::move(summary));

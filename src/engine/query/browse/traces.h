@@ -22,7 +22,7 @@ struct TraceEvent {
 struct TracePage {
   std::vector<TraceEvent> events;  // newest first
   std::uint64_t total = 0;
-  bool ended_early = false;  // at PageRange::bytes_max
+  bool ended_early = false;  // the page was cut at PageRange::bytes_max
 };
 struct TraceName {
   std::string name;

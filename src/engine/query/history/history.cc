@@ -13,7 +13,8 @@
 namespace queen::query {
 namespace {
 
-// Returns a message in the log that is older than `start_us`. Writes can proceed between two partitions.
+// Returns the place of one message in the queue's log that is older than `start_us`, if there is any. The
+// store's lock is released after each partition, so that apply is not blocked for long.
 std::optional<LakeRange> message_before(const store::SharedStore& store, const LakeSource& source,
                                         std::int64_t start_us) {
   for (Pid from{0};;) {
@@ -22,13 +23,14 @@ std::optional<LakeRange> message_before(const store::SharedStore& store, const L
     const auto pid = queue != nullptr ? view->next_partition(queue->id, from) : std::nullopt;
     if (!pid) return std::nullopt;
     from = Pid{pid->value + 1};
+
     const auto row = view->partition(*pid);
     if (!row || row->oldest_live_at.value_or(start_us) >= start_us) continue;
     const auto offset = static_cast<std::uint64_t>(row->log_start);
-    return LakeRange{std::string(view->partition_name(*pid)),
-                     {*row->oldest_live_at, *row->oldest_live_at},
-                     offset,
-                     offset + 1};
+    return LakeRange{.partition = std::string(view->partition_name(*pid)),
+                     .times = {*row->oldest_live_at, *row->oldest_live_at},
+                     .from = offset,
+                     .end = offset + 1};
   }
 }
 
@@ -48,20 +50,24 @@ RequestResult<std::string> History::sink_of(const std::string& tenant, const std
 
 Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std::string queue,
                                                          std::string sink) const {
-  LakeSource source{tenant, queue, sink, ""};
+  LakeSource source{.tenant = tenant, .queue = queue, .sink = sink, .pointer = ""};
   std::optional<std::int64_t> start_us;
   {
     const auto view = store_.read();
     const store::Queue* found = view->find_queue(tenant, queue);
-    if (found && found->row && found->row->read_beyond_retention && found->row->retention_sink_hold == sink)
-      co_return RequestResult<void>();
+    const bool already_enabled =
+        found && found->row && found->row->read_beyond_retention && found->row->retention_sink_hold == sink;
+    if (already_enabled) co_return RequestResult<void>();
     start_us = machine::mirrored_from_us(view, tenant, queue, sink);
     if (auto pointer = machine::commit_pointer(view, tenant, queue, sink))
       source.pointer = std::move(pointer->value);
   }
+
   const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
   if (!older) co_return RequestResult<void>();
-  // The sink may have been changed to `earliest` before its first window.
+
+  // The lake may have the older message after all, if the sink was changed to start at `earliest` before it
+  // wrote its first window.
   const auto in_lake = co_await reader_.load()->find(std::move(source), *older);
   if (!in_lake) co_return in_lake.error();
   if (in_lake->offset < older->end) co_return RequestResult<void>();
@@ -84,26 +90,28 @@ std::optional<PartitionHistory> History::of(Pid pid) const {
   const auto view = store_.read();
   const auto row = view->partition(pid);
   if (!row || store::first_readable(view, *row) == row->log_start) return std::nullopt;
+
   const store::Queue& queue = *view->queue(row->queue);
   const store::QueueRow& options = *queue.row;
-  LakeRange range{
-      std::string(view->partition_name(pid)),
-      {std::max(row->created_at, options.purged_before), row->oldest_live_at.value_or(row->last_created_at)},
-      0,
-      static_cast<std::uint64_t>(row->log_start)};
+  LakeRange range{.partition = std::string(view->partition_name(pid)),
+                  .times = {.from = std::max(row->created_at, options.purged_before),
+                            .to = row->oldest_live_at.value_or(row->last_created_at)},
+                  .from = 0,
+                  .end = static_cast<std::uint64_t>(row->log_start)};
   range.created_at = row->created_at;
   if (const auto erasure = machine::find_erasure(view, queue.tenant, queue.name, range.partition))
     range.times.from = std::max(range.times.from, erasure->before);
   const std::int64_t newest_us =
       std::min(range.times.to, machine::removed_before_us(options, machine::safe_time_us(view)));
-  return PartitionHistory{pid,
-                          *row,
-                          queue.tenant,
-                          queue.name,
-                          options.retention_sink_hold,
-                          options.encryption_enabled,
-                          std::move(range),
-                          newest_us};
+
+  return PartitionHistory{.pid = pid,
+                          .row = *row,
+                          .tenant = queue.tenant,
+                          .queue = queue.name,
+                          .sink = options.retention_sink_hold,
+                          .encrypted = options.encryption_enabled,
+                          .range = std::move(range),
+                          .newest_us = newest_us};
 }
 
 std::optional<PartitionHistory> History::of(const std::string& tenant, const std::string& queue,
@@ -112,7 +120,8 @@ std::optional<PartitionHistory> History::of(const std::string& tenant, const std
   return pid ? of(*pid) : std::nullopt;
 }
 
-// The pointer is read after the partition, so it covers all that the hold has let retention remove.
+// The commit pointer is read after the partition's row. Retention removes only what the sink has committed,
+// so this pointer covers every offset below the row's log_start.
 RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
   if (reader_ == nullptr)
     return RequestError{ErrorCode::lake_unavailable,
@@ -121,13 +130,17 @@ RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
                                     at.range.from, at.range.end - 1, at.range.partition, at.queue, at.sink)};
   const auto view = store_.read();
   auto pointer = machine::commit_pointer(view, at.tenant, at.queue, at.sink);
-  return LakeSource{at.tenant, at.queue, at.sink, pointer ? std::move(pointer->value) : ""};
+  return LakeSource{.tenant = at.tenant,
+                    .queue = at.queue,
+                    .sink = at.sink,
+                    .pointer = pointer ? std::move(pointer->value) : ""};
 }
 
 Task<std::vector<RequestResult<LakeMessages>>> History::read(std::span<const PartitionHistory> partitions,
                                                              std::uint64_t bytes_max) const {
   std::map<std::string_view, std::vector<std::size_t>> by_queue;
   for (std::size_t i = 0; i < partitions.size(); ++i) by_queue[partitions[i].queue].push_back(i);
+
   std::vector<RequestResult<LakeMessages>> out(partitions.size());
   for (const auto& queue : by_queue) {
     const std::vector<std::size_t>& indexes = queue.second;
@@ -137,10 +150,12 @@ Task<std::vector<RequestResult<LakeMessages>>> History::read(std::span<const Par
       for (const std::size_t i : indexes) out[i] = source.error();
       continue;
     }
+
     std::vector<LakeRange> ranges;
     ranges.reserve(indexes.size());
     for (const std::size_t i : indexes) ranges.push_back(partitions[i].range);
     auto results = co_await reader_.load()->read(*std::move(source), std::move(ranges), bytes_max);
+
     for (std::size_t n = 0; n < indexes.size(); ++n) {
       auto& result = out[indexes[n]] = std::move(results[n]);
       if (!result) continue;
@@ -157,15 +172,17 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  // The lake has nothing from its committed time on. A restored node depends on not asking it: the files that
-  // its commit pointer names may be gone, and it continues the lake only after repeating the later erasures.
+  // The lake has no message at or after the sink's committed time, so a search from there on is answered
+  // without the lake. A node that was restored from a backup depends on this: the files that its commit
+  // pointer names may be gone, and its sink continues the lake only after it has repeated the later erasures.
   const auto committed_us = [&] {
     const auto view = store_.read();
     return machine::mirrored_before_us(view, partition.tenant, partition.queue, partition.sink,
                                        machine::safe_time_us(view));
   }();
   if (!partition.may_have(since_us) || since_us >= committed_us.value_or(INT64_MAX))
-    co_return LakeOffset{partition.range.end, 0};
+    co_return LakeOffset{.offset = partition.range.end, .ts_us = 0};
+
   partition.range.times.from = std::max(partition.range.times.from, since_us);
   auto source = source_of(partition);
   if (!source) co_return source.error();

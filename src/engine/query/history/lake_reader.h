@@ -18,15 +18,18 @@ struct LakeSource {
 
 struct LakeRange {
   std::string partition;
-  TimeSpan times;                   // records of other times are purged, erased, or of another incarnation
-  std::uint64_t from = 0, end = 0;  // offsets; `end` is exclusive
+  // Records outside this span are purged, erased, or of an earlier partition with the same name.
+  TimeSpan times;
+  std::uint64_t from = 0, end = 0;                        // offsets; `end` is exclusive
   std::uint64_t count_max = 10'000, bytes_max = 8 << 20;  // the first message may have any size
-  std::optional<TimeSpan> located = {};                   // of a LakeRun that has all the offsets
-  std::int64_t created_at = 0;                            // of the partition, in µs
+  // If set, the times of a LakeRun that is known to contain all the offsets, which saves searching for them.
+  std::optional<TimeSpan> located = {};
+  std::int64_t created_at = 0;  // of the partition, in µs
 };
 
 struct LakeMessages {
-  // Above `from` if the earlier messages have expired or, for `from` 0, precede the mirroring; at most `end`.
+  // The offset of the first message; at most LakeRange::end. It is above LakeRange::from if the earlier
+  // messages have expired or, when `from` is 0, were pushed before the sink began to mirror the queue.
   std::uint64_t start = 0;
   Messages read = {};  // consecutive from `start`, in plaintext
 };
@@ -43,7 +46,8 @@ struct LakeRun {
   TimeSpan times;
 };
 
-// A row group. Without `file`, or once that is rewritten, it is the one that has `partition` at `ts_us`.
+// Names a row group. If `file` is empty or has been rewritten since, the position is that of the row group
+// that holds the records of `partition` at `ts_us`.
 struct LakePosition {
   std::int64_t ts_us = 0;
   std::string partition = {}, file = {};
@@ -62,8 +66,9 @@ inline RequestError no_maintained_lake() {
           "or `maintenance` in the tenant's sink"};
 }
 
-// Thread-safe. Tasks end on the reader's thread, within 30 s of their turn. Errors: lake_unavailable (the
-// bucket, or a damaged object), lake_range_lost. They name the offsets, and the object if there is one.
+// Thread-safe. Tasks end on the reader's thread, at most 30 s after they have begun to run. Errors:
+// lake_unavailable (the bucket fails, or an object is damaged), lake_range_lost. The text of an error names
+// the offsets, and the object if there is one.
 class LakeReader {
  public:
   virtual ~LakeReader() = default;
@@ -72,8 +77,8 @@ class LakeReader {
   // lake_unavailable (the sink is starting).
   virtual RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const = 0;
 
-  // Reads the ranges together, file by file, until their payloads total `bytes_max`. A range stops before
-  // a message that cannot be read, and fails if that is its first.
+  // Reads the ranges together, file by file, until their payloads total `bytes_max`. A range ends early
+  // before a message that cannot be read, and fails if its first message cannot be read.
   virtual Task<std::vector<RequestResult<LakeMessages>>> read(LakeSource source,
                                                               std::vector<LakeRange> ranges,
                                                               std::uint64_t bytes_max) = 0;
@@ -82,8 +87,8 @@ class LakeReader {
 
   // Loads a few MiB of row groups from `position` on into the cache, and returns what they hold.
   virtual Task<RequestResult<LakeStep>> scan(LakeSource source, LakePosition position) = 0;
-  // Visits the records within `times`, newest file first. `visit` borrows the messages, and returns the time
-  // before which it wants no more.
+  // Visits the records within `times`, newest file first. `visit` borrows the messages, and returns a time;
+  // records older than that time need not be visited.
   using Visit = std::function<std::int64_t(std::string_view partition, std::span<const Message> messages)>;
   virtual Task<RequestResult<void>> visit_newest(LakeSource source, TimeSpan times, Visit visit) = 0;
 

@@ -14,31 +14,50 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
   using Kind = machine::ColdRead::Kind;
   const auto row = view.partition(pid);
   if (!row || !store::has_unread(view, pid, group)) return std::nullopt;
+
   const auto cursor = view.cursor(pid, group.id);
   const std::int64_t since = cursor ? INT64_MIN : store::subscription_start_us(*group.row);
   const std::int64_t from = std::max(cursor ? cursor->committed + 1 : 0, store::first_readable(view, *row));
   const std::int64_t to = std::min(run.last, row->log_start - 1);
   if (from > to || run.times.to < std::max(since, row->created_at)) return std::nullopt;
+
+  // A group that subscribed after the partition was created must first find the offset at which it starts.
   const std::uint64_t queue = view.queue(row->queue)->hash;
   if (since > row->created_at)
-    return machine::ColdRead{Kind::start, pid, queue, from, row->rows_start - 1, since, 0};
-  return machine::ColdRead{Kind::appends, pid, queue, from, to, 0, LakeRange().bytes_max};
+    return machine::ColdRead{.kind = Kind::start,
+                             .pid = pid,
+                             .queue_id = queue,
+                             .from = from,
+                             .to = row->rows_start - 1,
+                             .since_us = since};
+  return machine::ColdRead{.kind = Kind::appends,
+                           .pid = pid,
+                           .queue_id = queue,
+                           .from = from,
+                           .to = to,
+                           .bytes_max = LakeRange().bytes_max};
 }
 
+// Gives each partition of the current step at most one turn, and returns lookups for up to one pop's worth of
+// messages. A partition whose run the group has finished leaves the step.
 std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::GroupId id,
                                                        const machine::PopOutcome& asked) {
   const MutexLock lock(mutex_);
   std::vector<machine::ColdRead> out;
   std::int64_t left = asked.batch;
+
   for (std::size_t n = replay.unread.size(); n > 0 && left > 0 && out.size() < asked.partitions_max; --n) {
     const auto view = store_.read();
     const Pid pid = replay.unread.front();
     replay.unread.pop_front();
+
     const store::Group* group = view->group(id);
     const auto run = replay.runs.find(pid);
     auto lookup = group != nullptr && run != replay.runs.end() ? lookup_for(view, *group, pid, run->second)
                                                                : std::nullopt;
     if (!lookup) continue;
+
+    // A partition that cannot be claimed now, for example because it is leased, stays for a later turn.
     replay.unread.push_back(pid);
     if (store::ready_at(view, pid, *group) > machine::safe_time_us(view)) continue;
     if (lookup->kind == machine::ColdRead::Kind::appends) {
@@ -50,64 +69,83 @@ std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::Gr
   return out;
 }
 
+// Returns the place in the lake of the first message that `lookup` asks for, or nullopt if it is not found.
 Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead lookup) {
-  if (lookup.kind == machine::ColdRead::Kind::start) co_return LakePosition{lookup.since_us};
+  if (lookup.kind == machine::ColdRead::Kind::start) co_return LakePosition{.ts_us = lookup.since_us};
+
   auto partition = history_.of(lookup.pid);
   if (!partition || lookup.from >= partition->row.log_start) co_return std::nullopt;
   partition->range.from = static_cast<std::uint64_t>(lookup.from);
   partition->range.count_max = 1;
   const auto head = co_await history_.read(*partition);
   if (!head || head->read.messages.empty()) co_return std::nullopt;
-  // A group that has yet to read the partition is probably new, and needs the whole file.
-  co_return LakePosition{head->read.messages.front().ts_us,
-                         lookup.from == 0 ? "" : partition->range.partition};
+
+  // A group that is at offset 0 is probably new, and needs the other partitions too. It starts with the first
+  // row group of the file instead of the row group of this partition.
+  co_return LakePosition{.ts_us = head->read.messages.front().ts_us,
+                         .partition = lookup.from == 0 ? "" : partition->range.partition};
 }
 
-// Keeps some of the earlier runs, whose partitions are leased.
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
+  // The runs that are left from the previous step could not be claimed yet. A bounded number of them stays.
   replay.unread.resize(std::min(replay.unread.size(), bounds_.kept_runs.get()));
   std::map<Pid, Run> earlier = std::exchange(replay.runs, {});
   for (const Pid pid : replay.unread) replay.runs.insert(earlier.extract(pid));
+
   std::optional<machine::ColdRead> behind;
   std::size_t added = 0, behind_count = 0;
   for (const LakeRun& found : step.runs) {
     const auto view = store_.read();
     const store::Group* group = view->group(id);
     const auto pid = group != nullptr ? view->find_partition(group->queue, found.partition) : std::nullopt;
-    const Run run{static_cast<std::int64_t>(found.first), static_cast<std::int64_t>(found.last), found.times};
+    const Run run{.first = static_cast<std::int64_t>(found.first),
+                  .last = static_cast<std::int64_t>(found.last),
+                  .times = found.times};
     const auto lookup = pid ? lookup_for(view, *group, *pid, run) : std::nullopt;
     if (!lookup) continue;
+
     ++added;
-    if (!replay.runs.insert_or_assign(*pid, run).second) continue;
+    const bool is_new = replay.runs.insert_or_assign(*pid, run).second;
+    if (!is_new) continue;
     replay.unread.push_back(*pid);
-    if (lookup->kind == machine::ColdRead::Kind::appends && lookup->from < run.first && behind_count++ == 0)
-      behind = lookup;
+
+    const bool is_behind = lookup->kind == machine::ColdRead::Kind::appends && lookup->from < run.first;
+    if (is_behind && behind_count++ == 0) behind = lookup;
   }
+
+  // After a step with nothing for the group, the next step starts wherever the planner asks for.
   replay.position = added > 0 ? std::optional(step.next) : std::nullopt;
   return 2 * behind_count > added ? behind : std::nullopt;
 }
 
-// Pops that advance together share the step's downloads, and the first one installs it.
+// Loads the next step, or the step at `start` if the replay has no position. Several pops may do this at
+// once: they share the downloads, and only the first to finish installs the step.
 Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const PartitionHistory& any,
                                 machine::ColdRead start) {
   const auto locked = [this](const auto& work) {
     const MutexLock lock(mutex_);
     return work();
   };
+
   const auto before = locked([&] { return replay.position; });
   auto from = before;
   if (!from) from = co_await position_of(start);
   if (!from) co_return;
+
   auto scanned = co_await history_.scan(any, *from);
-  const LakeStep step = std::move(scanned).value_or(LakeStep());  // the pop's own read reports an error
+  // A failed scan counts as an empty step. The pop then reads the lake itself, and reports the error.
+  const LakeStep step = std::move(scanned).value_or(LakeStep());
   const auto behind = locked([&] {
     mutex_.assume_held();
     return replay.position == before ? install(replay, id, step) : std::nullopt;
   });
   if (!behind) co_return;
+
+  // Most partitions have unread messages from before this step, so the replay starts again at an earlier one.
   const auto earlier = co_await position_of(*behind);
-  if (earlier && earlier->ts_us < from->ts_us) locked([&] { replay = Replay{earlier, {}, {}}; });
+  if (earlier && earlier->ts_us < from->ts_us)
+    locked([&] { replay = Replay{.position = earlier, .runs = {}, .unread = {}}; });
 }
 
 Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& group,
@@ -124,8 +162,10 @@ Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& grou
       co_return out;
     id = found->id;
   }
+
   auto replay = replays_.find(key_of(group, first));
   if (!replay) replay = replays_.insert(key_of(group, first), std::make_shared<Replay>(), 1);
+
   for (int steps = 0;; ++steps) {
     out = take_turns(*replay, id, asked);
     if (!out.empty() || steps == kStepsPerPop) co_return out;
@@ -136,15 +176,19 @@ Task<std::vector<machine::ColdRead>> ReplayOrder::choose(const std::string& grou
 void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) {
   const auto replay = replays_.find(key_of(group, partition));
   if (!replay) return;
+
   const MutexLock lock(mutex_);
   const auto found = replay->runs.find(partition.pid);
   LakeRange& range = partition.range;
   if (found == replay->runs.end()) return;
+
+  // A run that begins before the history does may include records of an earlier partition with the same name,
+  // so its offsets cannot be trusted.
   const Run& run = found->second;
-  // A run may span two incarnations of a name.
-  if (std::cmp_less(range.from, run.first) || std::cmp_greater(range.from, run.last) ||
-      !range.times.contains(run.times.from))
-    return;
+  const bool starts_in_run =
+      std::cmp_greater_equal(range.from, run.first) && std::cmp_less_equal(range.from, run.last);
+  if (!starts_in_run || !range.times.contains(run.times.from)) return;
+
   range.end = std::min(range.end, static_cast<std::uint64_t>(run.last) + 1);
   range.located = run.times;
 }

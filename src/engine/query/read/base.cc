@@ -1,4 +1,9 @@
-// The reads of Reader in the bases of compacted partitions (docs/internals/compaction.md).
+// The reads of Reader in the base of a compacted partition (docs/internals/compaction.md).
+//
+// A pass of the log cleaner can end at any time during a read. It replaces the base and raises log_start in
+// one entry, after which the old base and the cleaned part of the log may be deleted. A read that fails
+// therefore looks at the partition again: if the base or log_start has changed, it starts over, and otherwise
+// the failure is damage.
 #include "query/read/base_block.h"
 #include "query/read/reader.h"
 #include "store/schema/tables.h"
@@ -17,21 +22,26 @@ Result<qlog::ReadBatch> read_survivors(qlog::QueueLogs& logs, LogId log, const s
     if (!block) break;  // the next read reports it
     for (const Survivor& one : block->survivors) {
       if (one.offset < next || base.hides(one.offset, one.created_at)) continue;
+
       bytes += std::max<std::uint64_t>(one.frame.payload.size(), 1);
       if (one.offset > offsets.last) return out;
       if (!out.messages.empty() && (bytes > bytes_max || out.messages.size() == count_max)) return out;
-      // The offsets of a Kafka record batch are 32-bit deltas.
+
+      // The result may be sent as one Kafka record batch, whose offsets are 32-bit distances from its first.
       if (out.messages.empty()) offsets.last = std::min(offsets.last, one.offset + (INT32_MAX - 1));
       if (out.buffers.empty() || out.buffers.back() != block->buffers.back())
         out.buffers.insert(out.buffers.end(), block->buffers.begin(), block->buffers.end());
-      out.messages.push_back({static_cast<std::uint64_t>(one.offset), one.created_at, one.frame});
+      out.messages.push_back({.offset = static_cast<std::uint64_t>(one.offset),
+                              .created_at = one.created_at,
+                              .frame = one.frame});
     }
     next = block->survivors.back().offset + 1;
   }
   return out;
 }
 
-// Times ascend with offsets, so the blocks can be bisected.
+// Returns the first visible record of the base at or after `time_us`. Times ascend with offsets, so this is a
+// binary search over the blocks.
 Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId log,
                                                     const store::BaseRow& base, std::int64_t time_us) {
   std::optional<Reader::Position> found;
@@ -40,9 +50,11 @@ Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId
     return one.created_at >= time_us && !base.hides(one.offset, one.created_at);
   };
   if (time_us > chain.newest_at) return found;
+
   for (std::int64_t low = 0, high = chain.last_offset; low <= high;) {
     const auto block = read_block(logs, log, chain, low + (high - low) / 2);
     if (!block) return block.error();
+
     const auto first = std::ranges::find_if(block->survivors, is_wanted);
     if (first == block->survivors.end()) {
       low = block->survivors.back().offset + 1;
@@ -56,6 +68,7 @@ Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId
 
 }  // namespace
 
+// Returns `at` with the partition's base added, if the base has any offset that may be read.
 std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::optional<Offsets> at) {
   if (!at || at->log_start == 0) return at;
   const auto base = store::kBases.get(view, at->pid);
@@ -65,24 +78,28 @@ std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::o
   return at;
 }
 
-// Reads `at` again, and returns whether its base or its start has changed. It keeps its end, unless a pass
-// has gone beyond that, since the records before it may then all be gone.
+// Reads `at` again from the store, and returns whether the partition's base or log_start has changed. `at`
+// keeps its old end, so that the read returns no later messages. It takes the new end only if a cleaning pass
+// has reached the old one, because later records may then have superseded all that the read could return.
 bool Reader::renew(std::optional<Offsets>& at) const {
   const Offsets old = *at;
   const auto view = store_.read();
   at = with_base(view, offsets_in(view, old.pid));
   if (!at) return true;
-  const bool changed = at->log_start != old.log_start || !at->base != !old.base ||
-                       (at->base && at->base->blocks.pid != old.base->blocks.pid);
+
+  const bool base_changed =
+      !at->base != !old.base || (at->base && at->base->blocks.pid != old.base->blocks.pid);
+  const bool changed = at->log_start != old.log_start || base_changed;
   if (at->base && at->log_start >= old.end) return changed;
+
   at->end = old.end;
   at->first_readable = std::min(at->first_readable, at->end);
   at->log_start = std::min(at->log_start, at->end);
   return changed;
 }
 
-// A pass replaces the base and moves log_start at any time, and the former records then disappear. So a read
-// that fails starts again if that has happened.
+// Like read_log(), but reads the base if `from` is below log_start. If the base has no record from `from` on,
+// the read continues at log_start.
 Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Offsets>& at, std::uint64_t from,
                                                               qlog::ReadLimits limits) const {
   while (at && from >= at->first_readable) {
@@ -95,17 +112,22 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Offs
       if (!batch) return batch.error();
       if (!batch->messages.empty()) return std::optional(*std::move(batch));
     }
+
     limits.end_offset = at->end;
     limits.batches_from = std::max(limits.batches_from, at->log_start);
     auto batch = read_log(at, in_base ? at->log_start : from, limits);
     if (!batch || *batch || !at) return batch;
+
+    // log_start has passed the offset. If a cleaning pass moved it, the records are now in a new base.
     renew(at);
     if (at && !at->base) break;
   }
   return std::optional<qlog::ReadBatch>();
 }
 
-// The log is searched first. Records only move from there to the base, so none is missed.
+// Returns the first record of the base at or after `time_us`, or else `in_log`, the result of the same search
+// in the log. The log must have been searched first: records move only from the log to the base, so in this
+// order none is missed.
 Result<Reader::Position> Reader::earlier_in_base(std::optional<Offsets> at, std::int64_t time_us,
                                                  Position in_log) const {
   for (renew(at); at && at->base;) {

@@ -22,6 +22,7 @@ void BlockWriter::add(const Survivor& survivor) {
   for (const std::int64_t number : {survivor.offset, survivor.created_at, survivor.tombstone_at})
     append_le(survivors_, number);
   qlog::append_frame(survivors_, survivor.frame);
+
   if (chain_.records++ == 0) {
     chain_.first_offset = survivor.offset;
     chain_.oldest_at = survivor.created_at;
@@ -37,15 +38,19 @@ void BlockWriter::add(const Survivor& survivor) {
 Bytes BlockWriter::take() {
   Bytes payload, out;
   if (survivors_.empty()) return out;
+
   const std::int64_t records_bytes = std::ssize(survivors_);
   append_le(payload, kBlockVersion);
   append_le(payload, std::exchange(previous_, chain_.last_offset));
   payload += std::exchange(survivors_, {});
+
   qlog::MessageFrame frame;
   frame.transaction_id = machine::BlockAppend::kTransactionId;
   frame.payload = payload;
   qlog::append_frame(out, frame);
-  // The framing counts with the first record, as it does when a pass applies retentionBytes.
+
+  // The first block's framing is charged to the first record, because a cleaning pass counts it that way when
+  // it applies retentionBytes.
   if (chain_.bytes == 0) chain_.first_bytes += std::ssize(out) - records_bytes;
   chain_.bytes += std::ssize(out);
   return out;
@@ -54,10 +59,13 @@ Bytes BlockWriter::take() {
 Result<Block> decode_block(BytesView payload) {
   ByteReader in(payload);
   const auto version = in.le<std::uint8_t>();
-  Block block{in.le<std::int64_t>()};
+  Block block{.previous = in.le<std::int64_t>()};
   bool valid = version == kBlockVersion && block.previous >= -1 && in.left() > 0;
+
   for (std::int64_t last = block.previous; valid && !in.done();) {
-    Survivor one{in.le<std::int64_t>(), in.le<std::int64_t>(), in.le<std::int64_t>()};
+    Survivor one{.offset = in.le<std::int64_t>(),
+                 .created_at = in.le<std::int64_t>(),
+                 .tombstone_at = in.le<std::int64_t>()};
     valid = qlog::read_frame(in, one.frame) && one.offset > std::exchange(last, one.offset);
     block.survivors.push_back(one);
   }
@@ -65,7 +73,6 @@ Result<Block> decode_block(BytesView payload) {
   return block;
 }
 
-// Offsets have gaps, so only the link to the previous block shows that none is missing.
 Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockChain& chain,
                          std::int64_t offset) {
   const auto missing = [&] {
@@ -73,15 +80,21 @@ Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockCha
                  fmt::format("the block of compacted records at offset {} of pid {} is missing", offset,
                              chain.pid.value)};
   };
+
+  // In the log, a block is one message, whose offset is that of the block's last survivor.
   const auto found = logs.locate(log, chain.pid, static_cast<std::uint64_t>(offset), 1);
   if (!found) return found.error();
   if (found->empty()) return missing();
   const std::uint64_t last = found->front().base_offset;
-  auto batch = logs.read(log, chain.pid, last, {last + 1, 1, UINT64_MAX});
+  auto batch = logs.read(log, chain.pid, last,
+                         {.end_offset = last + 1, .messages_max = 1, .payload_bytes_max = UINT64_MAX});
   if (!batch) return batch.error();
   if (batch->messages.empty()) return missing();
+
   auto block = decode_block(batch->messages.front().frame.payload);
   if (!block) return block;
+  // The offsets of a base have gaps, so a lost block would go unnoticed without this check: if the previous
+  // block reaches `offset`, the log should have returned that block.
   if (block->previous >= offset || std::cmp_not_equal(block->survivors.back().offset, last)) return missing();
   block->buffers = std::move(batch->buffers);
   return block;

@@ -10,7 +10,7 @@ namespace queen::query {
 // A record that compaction has kept.
 struct Survivor {
   std::int64_t offset = 0, created_at = 0;  // as in the log
-  std::int64_t tombstone_at = 0;            // when a pass first kept it; 0 unless it is a tombstone
+  std::int64_t tombstone_at = 0;  // when a cleaning pass first kept this tombstone; 0 for other records
   qlog::MessageFrame frame = {};
 };
 
@@ -20,7 +20,7 @@ struct Block {
   std::vector<std::shared_ptr<const Bytes>> buffers = {};
 };
 
-// Makes consecutive blocks, and keeps their totals.
+// Encodes the consecutive blocks of one base, and keeps their totals.
 class BlockWriter {
  public:
   explicit BlockWriter(Pid chain) { chain_.pid = chain; }
@@ -29,8 +29,8 @@ class BlockWriter {
   // Offsets must ascend.
   void add(const Survivor& survivor);
   std::size_t pending_bytes() const { return survivors_.size(); }
-  // Ends the block, and returns the payload section of its record, uncompressed. It is empty if no survivor
-  // was added.
+  // Ends the current block, and returns the uncompressed payload section of the log record that will hold it.
+  // Returns no bytes if no survivor has been added since the last call.
   Bytes take();
   // Describes the blocks so far. It is valid only while no bytes are pending.
   const store::BlockChain& chain() const { return chain_; }
@@ -44,9 +44,9 @@ class BlockWriter {
 // Decodes the payload of a block's message, from which the result borrows. Errors: corrupt.
 Result<Block> decode_block(BytesView payload);
 
-// Reads the block that has the first record from `offset` on, which is in 0..chain.last_offset. Blocks on the
-// disk. Errors: corrupt (it is damaged or missing, as it also is once the base has been replaced),
-// unavailable.
+// Reads the block that holds the first record at or after `offset`, which must be in 0..chain.last_offset.
+// Waits for the disk. Errors: corrupt (the block is damaged or missing; it is also missing once the base has
+// been replaced), unavailable.
 Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockChain& chain,
                          std::int64_t offset);
 

@@ -53,7 +53,8 @@ Status ColdLog::read_start(const ColdRead& lookup, ColdData& facts) const {
   const auto found = logs_.offset_for_timestamp(log, lookup.pid, static_cast<std::uint64_t>(lookup.from), end,
                                                 lookup.since_us);
   if (!found) return found.error();
-  machine::ColdStart start{lookup, static_cast<std::int64_t>(*found), 0};
+
+  machine::ColdStart start{.cold_read = lookup, .offset = static_cast<std::int64_t>(*found), .timestamp = 0};
   if (*found < end) {
     const auto location = logs_.locate(log, lookup.pid, *found, 1);
     if (!location) return location.error();
@@ -130,6 +131,7 @@ Status ColdLog::look_back(const machine::AckCommand& ack, machine::AckOutcome& o
     std::vector<std::size_t> items = look_back.items;
     const ColdRead& range = look_back.range;
     std::int64_t to = range.to;
+
     // Search backwards in growing steps, because a repeated ack is nearly always a recent one.
     const std::int64_t nearest = bounds_.look_back_messages;
     for (const std::int64_t step : {nearest, 16 * nearest, range.to - range.from + 1}) {
@@ -137,6 +139,7 @@ Status ColdLog::look_back(const machine::AckCommand& ack, machine::AckOutcome& o
       ColdRead part = range;
       part.from = std::max(range.from, range.to - step + 1);
       part.to = to;
+
       ColdData facts;
       if (Status status = read({&part, 1}, facts); !status) return status;
       machine::resolve_duplicate_acks(ack, part, facts, items, outcome);

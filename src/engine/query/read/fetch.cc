@@ -17,8 +17,9 @@ std::uint64_t payload_bytes_of(const FetchResults& results) {
   return bytes;
 }
 
-// A client that sets a strict limit decides the order. Otherwise the start varies as the offsets advance, so
-// that a partition with a backlog cannot starve those behind it.
+// Returns the index of the entry that is read first. With a strict limit, entries are read in the client's
+// order. Otherwise the index is a hash of the offsets, which changes as the client advances, so that a
+// partition with a backlog cannot use up the limit of every fetch and starve the entries after it.
 std::size_t first_entry_to_read(std::span<const FetchEntry> entries, const FetchLimits& limits) {
   if (limits.strict || entries.size() < 2) return 0;
   std::uint64_t offsets = 0;
@@ -41,12 +42,13 @@ class ReadTime {
   const std::int64_t start_us_;
 };
 
+// Puts what the lake has returned into `result`, which has the error OFFSET_OUT_OF_RANGE until then.
 void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, FetchEntryResponse& result) {
   if (!found) {
     result.error = found.error().code == ErrorCode::lake_range_lost ? "LAKE_RANGE_LOST" : "LAKE_UNAVAILABLE";
     result.detail = found.error().error;
   } else if (found->start > entry.offset) {
-    result.first_readable = found->start;  // it stays out of range
+    result.first_readable = found->start;  // the offset has expired from the lake too, so the error stays
   } else {
     result.error.clear();
     result.messages = std::move(found->read);
@@ -55,27 +57,39 @@ void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, 
 
 }  // namespace
 
-// A partition that does not exist is empty.
+// Resets `result` to the partition's offsets, with an error if the entry's offset is in neither the log nor
+// the base. A partition that does not exist is reported as empty.
 void Reader::describe(const std::optional<Offsets>& at, const FetchEntry& entry, FetchEntryResponse& result) {
   result = {};
-  if (at) result = {"", {}, at->end, at->log_start, at->first_readable, at->id};
+  if (at)
+    result = {.error = "",
+              .messages = {},
+              .high_watermark = at->end,
+              .log_start = at->log_start,
+              .first_readable = at->first_readable,
+              .partition_id = at->id};
   result.compacted = at && at->base;
-  if (entry.offset < (result.compacted ? result.first_readable : result.log_start) ||
-      entry.offset > result.high_watermark)
-    result.error = "OFFSET_OUT_OF_RANGE";
+
+  const std::uint64_t lowest = result.compacted ? result.first_readable : result.log_start;
+  if (entry.offset < lowest || entry.offset > result.high_watermark) result.error = "OFFSET_OUT_OF_RANGE";
 }
 
 RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
                                       std::uint64_t bytes_max, const FetchLimits& limits,
                                       std::optional<Offsets> at, FetchEntryResponse& result) const {
-  const qlog::ReadLimits most{at->end, bounds_.read_messages, bytes_max, entry.whole_appends,
-                              entry.stored_batches ? at->log_start : UINT64_MAX};
+  const qlog::ReadLimits most{.end_offset = at->end,
+                              .messages_max = bounds_.read_messages,
+                              .payload_bytes_max = bytes_max,
+                              .whole_appends = entry.whole_appends,
+                              .batches_from = entry.stored_batches ? at->log_start : UINT64_MAX};
   auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
   if (!batch) return log_error(batch.error());
   if (!*batch) {
+    // The offset was removed during the read, and `at` has the partition's new start.
     describe(at, entry, result);
     return {};
   }
+
   result.high_watermark = at->end;
   append_messages(result.messages, std::move(**batch));
   decryptor_.decrypt(tenant, result.messages);
@@ -101,7 +115,9 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
       describe(offsets[i], entries[i], out[i]);
     }
   }
-  // The entries may request up to 8 GiB, or each a message of any size, so they share the limits.
+
+  // The entries share the limits, because together they may ask for 8 GiB, and the first message of each may
+  // have any size.
   std::uint64_t left = limits.bytes_max, response_left = limits.response_bytes_max;
   const std::size_t first = first_entry_to_read(entries, limits);
   const ReadTime time(limits, entries.size());
@@ -109,10 +125,12 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
     const std::size_t i = (first + n) % out.size();
     const FetchEntry& entry = entries[i];
     if (!out[i].error.empty() || entry.bounds_only || entry.offset == out[i].high_watermark) continue;
+
     const std::uint64_t bytes_max =
         std::max<std::uint64_t>(std::min({left, response_left, entry.bytes_max}), 1);
     if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, offsets[i], out[i]); !fetched) {
-      // A fetch of one queue fails as a whole, which sends the client to a node that may have the key.
+      // If this node lacks an encryption key, a fetch of a single queue fails as a whole, so that the client
+      // tries a node that may have the key. In a fetch of several queues, only the entry fails.
       const auto same_queue = [&entry](const FetchEntry& other) { return other.queue == entry.queue; };
       if (fetched.error().code != ErrorCode::encryption_key_missing ||
           std::ranges::all_of(entries, same_queue))
@@ -126,17 +144,23 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
   return out;
 }
 
-// Appends what the log has to an entry that the lake has served up to there, within its `bytes_max`.
+// If the lake has served an entry up to the start of the log, appends the log's messages to `result`, within
+// the entry's `bytes_max` and the `left` bytes of the whole fetch.
 void Reader::continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
                              std::uint64_t& left) const {
   std::vector<Message>& messages = result.messages.messages;
   if (messages.empty() || messages.back().offset + 1 < result.log_start) return;
+
   entry.offset = messages.back().offset + 1;
-  entry.stored_batches = false;  // one could begin among the messages of the lake
+  entry.stored_batches = false;  // a stored batch could repeat messages that the lake has returned
   entry.bytes_max = std::min(left, bytes_left(entry.bytes_max, result.payload_bytes()));
   if (entry.bytes_max == 0) return;
+
+  // If the log fails or the partition has been replaced, the lake's messages are returned alone, and the
+  // client's next fetch gets the error.
   const auto more = fetch(tenant, std::span(&entry, 1));
-  if (!more || more->front().partition_id != result.partition_id) return;  // the next fetch reports it
+  if (!more || more->front().partition_id != result.partition_id) return;
+
   left = bytes_left(left, more->front().rendered_bytes());
   for (const Message& message : more->front().messages.messages) {
     if (message.offset >= result.high_watermark || message.payload.size() > entry.bytes_max) break;
@@ -150,14 +174,17 @@ Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::s
                                                const FetchLimits& limits, const Resume& resume) const {
   auto out = fetch(tenant, entries, limits);
   if (!out) co_return out;
+
+  // Find the entries whose offsets are below the log and may be in the lake.
   std::vector<PartitionHistory> partitions;
-  std::vector<std::size_t> indexes;  // of their entries
+  std::vector<std::size_t> indexes;  // for each of `partitions`, the index of its entry
   for (std::size_t i = 0; i < entries.size(); ++i) {
     const FetchEntry& entry = entries[i];
     FetchEntryResponse& result = (*out)[i];
     if (result.compacted) continue;
     if (limits.log_only || history_ == nullptr) result.first_readable = result.log_start;
     if (entry.offset < result.first_readable || entry.offset >= result.log_start) continue;
+
     if (entry.bounds_only) {
       result.error.clear();
     } else if (const auto history = history_->of(tenant, entry.queue, entry.partition);
@@ -173,16 +200,19 @@ Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::s
 
   const std::uint64_t used = payload_bytes_of(*out);
   const std::uint64_t bytes_max = std::min(limits.bytes_max, limits.response_bytes_max / 2);
-  // Without a strict limit, a backlog in the log must not starve the lake.
+  // The lake gets what the log has left of the limit. Unless the limit is strict, it gets at least a quarter,
+  // so that entries with a backlog in the log cannot starve those that read the lake.
   const std::uint64_t share = std::max(bytes_left(bytes_max, used), limits.strict ? 0 : bytes_max / 4 + 1);
   const ResponseBudget::Charge charge = limits.budget != nullptr ? limits.budget->charge(used) : nullptr;
   auto found = co_await history_->read(partitions, share);
   co_await resume_on(resume);
-  if (found.size() == entries.size() &&
-      std::ranges::none_of(found, [](const auto& one) { return bool(one); }))
-    co_return found.front().error();
+
+  const bool all_entries_failed = found.size() == entries.size() &&
+                                  std::ranges::none_of(found, [](const auto& one) { return bool(one); });
+  if (all_entries_failed) co_return found.front().error();
   for (std::size_t n = 0; n < found.size(); ++n)
     take_from_lake(std::move(found[n]), entries[indexes[n]], (*out)[indexes[n]]);
+
   std::uint64_t left = bytes_left(bytes_max, payload_bytes_of(*out));
   const ReadTime time(limits, indexes.size());
   for (const std::size_t i : indexes)
@@ -204,15 +234,19 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
       out.error = kUnknownQueue;
   }
   if (!at) co_return out;
+
   out.high_watermark = at->end;
   out.log_start = at->base ? at->first_readable : at->log_start;
   const auto history = history_of(at->pid);
   if (entry.start_only && !history) co_return out;
+
   const auto in_log = co_await first_at_or_after(at->pid, 0, entry.since_us, resume);
   if (!in_log) co_return in_log.error();
   const auto found = earlier_in_base(at, entry.since_us, *in_log);
   if (!found) co_return log_error(found.error());
-  // Only a search from the beginning shows where the history starts.
+
+  // Only a search from the beginning of the history finds the offset at which it starts. Other searches
+  // report 0, the lowest offset that the lake might have.
   if (history)
     out.log_start =
         entry.since_us <= history->range.times.from ? std::min(found->offset, history->range.end) : 0;

@@ -49,7 +49,9 @@ AppendRowSearch find_in_append_rows(const store::SharedStore& rows, Pid pid, std
 
 }  // namespace
 
-// Keeps the newest locations in a bounded heap. Those in the log come from the append rows and the index.
+// Finds the newest messages of several queues. It keeps the newest locations so far in a heap of at most
+// `query.count`, and walks each partition backwards until a message is too old to enter the heap. Messages in
+// the log are located from the append rows and the log's index, without reading their records.
 class Reader::NewestScan {
  public:
   NewestScan(const Reader& reader, const NewestQuery& query, const Resume& resume)
@@ -58,13 +60,16 @@ class Reader::NewestScan {
   Task<RequestResult<std::vector<MessageLocation>>> run() {
     for (const std::string& queue : query_.queues)
       if (const Status added = add_queue(queue); !added) co_return log_error(added.error());
-    // The lakes come last, since the logs usually fill the heap.
+
+    // The lakes are searched last, because the logs usually fill the heap with messages that are newer than
+    // any in a lake, which then need not be read.
     for (const auto& lake : latest_) {
       const auto added = co_await in_loop(add_lake(lake.second.second));
       if (!added) co_return added.error();
     }
+
     std::sort_heap(heap_.begin(), heap_.end(), is_newer);
-    // Retention may have moved a message to the lake while both were searched.
+    // A message is found twice if retention has removed it from the log between the two searches.
     const auto place = [](const MessageLocation& one) { return std::pair(one.pid, one.offset); };
     heap_.erase(std::ranges::unique(heap_, {}, place).begin(), heap_.end());
     co_return std::move(heap_);
@@ -82,7 +87,7 @@ class Reader::NewestScan {
     std::push_heap(heap_.begin(), heap_.end(), is_newer);
     return true;
   }
-  // No earlier message can still enter the heap.
+  // Returns the time of the oldest message that could still enter the heap.
   std::int64_t oldest_wanted() const {
     return heap_.size() < query_.count ? query_.times.from : heap_.front().timestamp;
   }
@@ -90,6 +95,7 @@ class Reader::NewestScan {
     return query_.filter ? query_.filter(pid, offsets) : OffsetRanges{offsets};
   }
 
+  // Keeps the partition in `latest_` if it has a history that may end later than any other of its queue.
   void note_history(const store::View& view, Pid pid, const store::Partition& row) {
     if (store::first_readable(view, row) == row.log_start) return;
     auto& latest = latest_[row.queue.value];
@@ -104,11 +110,15 @@ class Reader::NewestScan {
         found.emplace_back(pid, row);
       return true;
     };
+
     if (query_.partition) {
       const auto view = reader_.store_.read();
       if (const auto pid = store::pid_of(view, query_.tenant, queue, *query_.partition))
         take(view, *pid, *view->partition(*pid));
     }
+
+    // take() runs under the store's lock. The partitions that it collects are searched after each step,
+    // because that may read the disk.
     const std::uint64_t queue_id = qlog::Layout::queue_id(query_.tenant, queue).value;
     PartitionScan partitions(reader_.store_, query_.tenant, queue);
     for (bool more = true; more; found.clear()) {
@@ -126,25 +136,34 @@ class Reader::NewestScan {
       if (!end) return end.error();
       all.last = *end - 1;
     }
+
     const OffsetRanges ranges = wanted(pid, all);
     for (auto range = ranges.rbegin(); range != ranges.rend(); ++range) {
       for (std::int64_t offset = range->last; offset >= range->first;) {
         const auto append = reader_.append_at(pid, queue_id, offset);
         if (!append) return append.error();
         if (!*append) {
-          if (!is_damaged(pid, offset--)) return {};
+          if (!is_damaged(pid, offset)) return {};
+          --offset;
           continue;
         }
+
         const auto [base, created_at] = **append;
         if (created_at < query_.times.from) return {};
-        for (; offset >= std::max(base, range->first); --offset)
-          if (!add({created_at, offset, pid, static_cast<std::uint32_t>(offset - base)})) return {};
+        for (; offset >= std::max(base, range->first); --offset) {
+          const MessageLocation location{.timestamp = created_at,
+                                         .offset = offset,
+                                         .pid = pid,
+                                         .in_append = static_cast<std::uint32_t>(offset - base)};
+          if (!add(location)) return {};
+        }
       }
     }
     return {};
   }
 
-  // Returns false if the missing message has left the log since its partition was read.
+  // Says why the log has no append at `offset`. Returns true if the partition still retains the offset, so
+  // that its record is lost, and false if the message has been removed since the partition was read.
   bool is_damaged(Pid pid, std::int64_t offset) {
     const auto view = reader_.store_.read();
     const auto row = view->partition(pid);
@@ -158,6 +177,7 @@ class Reader::NewestScan {
     const TimeSpan times = TimeSpan{oldest_wanted(), query_.times.to}.within({0, latest->newest_us});
     if (times.empty()) co_return RequestResult<void>();
     if (query_.partition) co_return co_await add_history(*latest);
+
     const LakeReader::Visit visit = [&](std::string_view name, std::span<const Message> messages) {
       if (const auto partition = reader_.history_->of(latest->tenant, latest->queue, name))
         add_run(*partition, messages);
@@ -172,11 +192,12 @@ class Reader::NewestScan {
     for (auto message = messages.rbegin(); message != messages.rend(); ++message) {
       if (!partition.range.times.contains(message->ts_us) || !in_ranges(ranges, offset_of(*message)))
         continue;
-      if (!add({message->ts_us, offset_of(*message), partition.pid})) return;
+      if (!add({.timestamp = message->ts_us, .offset = offset_of(*message), .pid = partition.pid})) return;
     }
   }
 
-  // In one partition a higher offset is newer, so only the messages that can enter the heap are read.
+  // Adds messages from the history of a single partition. There a higher offset is newer, so only the last
+  // `query.count` wanted offsets are read.
   Task<RequestResult<void>> add_history(const PartitionHistory& partition) {
     const Pid pid = partition.pid;
     const auto first = co_await reader_.first_at_or_after(pid, 0, query_.times.from, resume_);
@@ -186,8 +207,9 @@ class Reader::NewestScan {
     const OffsetRanges ranges =
         wanted(pid, {static_cast<std::int64_t>(first->offset),
                      static_cast<std::int64_t>(std::min(end->offset, partition.range.end)) - 1});
+
     const auto visit = [this, pid](const Message& message, Payload) {
-      add({message.ts_us, static_cast<std::int64_t>(message.offset), pid});
+      add({.timestamp = message.ts_us, .offset = static_cast<std::int64_t>(message.offset), .pid = pid});
       return true;
     };
     auto left = static_cast<std::int64_t>(query_.count);
@@ -208,7 +230,8 @@ class Reader::NewestScan {
   const NewestQuery& query_;
   const Resume& resume_;
   std::vector<MessageLocation> heap_;  // its front is the oldest
-  // By queue id: the partition whose history may reach furthest, after the time at which its log starts.
+  // For each queue id: the partition whose history may have the newest message, paired with the time at which
+  // that partition's log starts.
   std::map<std::uint64_t, std::pair<std::int64_t, Pid>> latest_;
 };
 
@@ -253,22 +276,28 @@ Task<RequestResult<std::optional<MessageLocation>>> Reader::find(Pid pid, std::s
   std::optional<MessageLocation> out;
   const auto at = offsets_of(pid);
   if (!at) co_return out;
+
   const auto offset = find_in_log(*at, transaction_id, is_late);
   if (!offset) co_return offset.error();
   if (*offset) {
     const auto append = append_at(pid, at->queue_id, **offset);
     if (!append) co_return log_error(append.error());
     if (*append)
-      out = {(*append)->created_at, **offset, pid, static_cast<std::uint32_t>(**offset - (*append)->base)};
+      out = MessageLocation{.timestamp = (*append)->created_at,
+                            .offset = **offset,
+                            .pid = pid,
+                            .in_append = static_cast<std::uint32_t>(**offset - (*append)->base)};
   }
+
   const auto visit = [&](const Message& message, Payload) {
     if (message.transaction_id == transaction_id)
-      out = {message.ts_us, static_cast<std::int64_t>(message.offset), pid};
+      out = MessageLocation{
+          .timestamp = message.ts_us, .offset = static_cast<std::int64_t>(message.offset), .pid = pid};
     return !out;
   };
   // The lake has no index of transaction ids, so the partition's history is read from its start.
   const auto history = history_of(pid);
-  for (ScanRange range{0, history ? history->range.end : 0}; !out && range.from < range.end;) {
+  for (ScanRange range{.from = 0, .end = history ? history->range.end : 0}; !out && range.from < range.end;) {
     if (is_late())
       co_return RequestError{ErrorCode::timeout, "timed out searching the partition's history; use a search"};
     const auto scanned = co_await in_loop(scan(pid, range, resume, visit));

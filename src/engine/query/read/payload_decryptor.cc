@@ -11,6 +11,7 @@ RequestResult<std::optional<Bytes>> PayloadDecryptor::plaintext(std::string_view
   if (const crypto::PayloadCipher* cipher = keys_.cipher()) {
     if (auto text = cipher->decrypt({crypto::Purpose::payload, tenant}, stored)) return text;
   }
+
   const auto envelope = crypto::read_envelope(stored);
   if (!envelope)
     return RequestError{
@@ -27,7 +28,8 @@ RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesVie
 }
 
 void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {
-  Bytes texts;  // one buffer for all, because readers search `buffers` for the owner of a view
+  // All plaintexts share one buffer, because callers search `messages.buffers` for the owner of each payload.
+  Bytes texts;
   std::vector<std::size_t> sizes;
   for (auto at = messages.messages.begin(); at != messages.messages.end(); ++at) {
     if (!at->encrypted || at->null_payload) continue;
@@ -41,6 +43,8 @@ void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) cons
     texts += *text;
   }
   if (sizes.empty()) return;
+
+  // The buffer no longer grows, so the payloads can now point into it.
   BytesView rest = *messages.buffers.emplace_back(std::make_shared<const Bytes>(std::move(texts)));
   auto size = sizes.begin();
   for (Message& message : messages.messages) {

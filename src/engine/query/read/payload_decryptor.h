@@ -12,17 +12,17 @@ namespace queen::query {
 // Thread-safe. The caller must not hold the store lock.
 class PayloadDecryptor {
  public:
-  // The arguments outlive it. `cipher` is null on a node without a key.
+  // The arguments must outlive this object. `cipher` is null on a node without a key.
   PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::SharedStore& store)
       : keys_(cipher, StateReads(store)) {}
 
   // Returns the plaintext of a flagged payload, or nullopt if its key is recorded as lost. Errors:
   // encryption_key_missing.
   RequestResult<std::optional<Bytes>> plaintext(std::string_view tenant, BytesView stored) const;
-  // The same, but for a lost key it returns `stored` as a JSON string.
+  // Like plaintext(), but if the key is recorded as lost, returns `stored` as a JSON string.
   RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
-  // Decrypts the flagged messages; call it once. If a key is missing, removes the messages from that one on
-  // and sets `key_error`.
+  // Decrypts the flagged messages in place. They keep their flag, so call it only once. If this node lacks a
+  // message's key, removes that message and all later ones, and sets `key_error`.
   void decrypt(std::string_view tenant, Messages& messages) const;
 
  private:

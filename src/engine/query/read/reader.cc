@@ -10,8 +10,8 @@
 namespace queen::query {
 namespace {
 
-// A record is decoded whole, so a few messages of a large push would keep all of it in memory. If they need
-// less than half of their buffers, they are copied into one of their own.
+// A log record is decoded whole, so a few messages of a large push would keep the whole push in memory. If
+// the messages use less than half of the batch's buffers, they are copied into a buffer of their own.
 void shrink_buffers(qlog::ReadBatch& batch) {
   constexpr std::uint64_t kUnusedBytesMin = 64 << 10;
   std::uint64_t held = 0, needed = 0;
@@ -20,8 +20,9 @@ void shrink_buffers(qlog::ReadBatch& batch) {
   for (const auto& [offset, created_at, frame, records] : batch.messages)
     needed += frame.transaction_id.size() + frame.producer_sub.value_or("").size() + frame.payload.size();
   if (held < 2 * needed + kUnusedBytesMin) return;
+
   auto own = std::make_shared<Bytes>();
-  own->reserve(needed);  // so that appending does not move it
+  own->reserve(needed);  // so that appending never invalidates the views into the buffer
   const auto copy = [&own](std::string_view& view) {
     own->append(view);
     view = std::string_view(*own).substr(own->size() - view.size());
@@ -36,8 +37,16 @@ void shrink_buffers(qlog::ReadBatch& batch) {
 
 Message stored_message(const qlog::ReadMessage& read) {
   const qlog::MessageFrame& frame = read.frame;
-  return {read.offset,        read.created_at,    frame.message_id, frame.transaction_id, frame.trace_id,
-          frame.producer_sub, frame.null_payload, frame.encrypted,  frame.payload,        read.batch_records};
+  return {.offset = read.offset,
+          .ts_us = read.created_at,
+          .id = frame.message_id,
+          .transaction_id = frame.transaction_id,
+          .trace_id = frame.trace_id,
+          .producer_sub = frame.producer_sub,
+          .null_payload = frame.null_payload,
+          .encrypted = frame.encrypted,
+          .payload = frame.payload,
+          .batch_records = read.batch_records};
 }
 
 }  // namespace
@@ -59,12 +68,12 @@ void append_messages(Messages& to, qlog::ReadBatch batch) {
 std::optional<Reader::Offsets> Reader::offsets_in(const store::View& view, std::optional<Pid> pid) {
   const auto row = pid ? view.partition(*pid) : std::nullopt;
   if (!row) return std::nullopt;
-  return Offsets{*pid,
-                 row->uuid,
-                 view.queue(row->queue)->hash,
-                 static_cast<std::uint64_t>(store::first_readable(view, *row)),
-                 static_cast<std::uint64_t>(row->log_start),
-                 static_cast<std::uint64_t>(row->last_offset + 1)};
+  return Offsets{.pid = *pid,
+                 .id = row->uuid,
+                 .queue_id = view.queue(row->queue)->hash,
+                 .first_readable = static_cast<std::uint64_t>(store::first_readable(view, *row)),
+                 .log_start = static_cast<std::uint64_t>(row->log_start),
+                 .end = static_cast<std::uint64_t>(row->last_offset + 1)};
 }
 
 std::optional<Reader::Offsets> Reader::offsets_of(Pid pid) const {
@@ -76,13 +85,16 @@ bool Reader::retains(Pid pid, std::int64_t offset) const {
   return at && std::cmp_less_equal(at->log_start, offset);
 }
 
-// Returns nullopt if the log does not retain `from`. The start may have passed it since `at` was read, which
-// looks like a gap or damage. `at` then gets the new start and keeps its end, or is emptied if the partition
-// has been deleted.
+// Reads the log from the offset `from`. Returns nullopt if that offset is below the partition's start. If the
+// start has moved during the read, `at` gets the new start and keeps its end. If the partition has been
+// deleted, `at` is emptied.
 Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& at, std::uint64_t from,
                                                         const qlog::ReadLimits& limits) const {
   if (!at || from < at->log_start) return std::optional<qlog::ReadBatch>();
   auto batch = logs_.read(log_of(at->pid, at->queue_id), at->pid, from, limits);
+
+  // Records that were removed since `at` was read look like a gap or like damage. Only the partition's
+  // current start tells these cases apart.
   const bool consecutive =
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
@@ -95,6 +107,7 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& 
     at->log_start = std::min(now->log_start, at->end);
     if (from < at->log_start) return std::optional<qlog::ReadBatch>();
   }
+
   if (!batch) return batch.error();
   return std::optional(*std::move(batch));
 }
@@ -103,7 +116,7 @@ Task<RequestResult<Reader::Position>> Reader::first_at_or_after(Pid pid, std::ui
                                                                 std::int64_t time_us,
                                                                 const Resume& resume) const {
   const auto at = offsets_of(pid);
-  Position out{at ? std::max(from, at->log_start) : from};
+  Position out{.offset = at ? std::max(from, at->log_start) : from};
   if (at && out.offset < at->end) {
     const auto end = static_cast<std::int64_t>(at->end);
     const auto offset = first_in_log(pid, at->queue_id, static_cast<std::int64_t>(out.offset), end, time_us);
@@ -115,12 +128,14 @@ Task<RequestResult<Reader::Position>> Reader::first_at_or_after(Pid pid, std::ui
       out.ts_us = *time;
     }
   }
+
+  // The lake's messages precede those of the log, so a match in the lake replaces the result.
   const auto history = history_of(pid);
   if (!history || from >= history->range.end || !history->may_have(time_us)) co_return out;
   const auto older = co_await from_lake(history_->find(*history, time_us), resume);
   if (!older) co_return older.error();
-  if (older->offset < from) co_return Position{from};
-  if (older->offset < history->range.end) out = {older->offset, older->ts_us};
+  if (older->offset < from) co_return Position{.offset = from};
+  if (older->offset < history->range.end) out = {.offset = older->offset, .ts_us = older->ts_us};
   co_return out;
 }
 
@@ -133,25 +148,36 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
     at = offsets_in(view, pid);
     if (at) tenant = queue_of_partition(view, pid)->tenant;
   }
-  const auto batch = read_log(at, range.from, {range.end, bounds_.read_messages, range.bytes_max, true});
+
+  const qlog::ReadLimits limits{.end_offset = range.end,
+                                .messages_max = bounds_.read_messages,
+                                .payload_bytes_max = range.bytes_max,
+                                .whole_appends = true};
+  const auto batch = read_log(at, range.from, limits);
   if (!batch && batch.error().code != Errc::corrupt) co_return log_error(batch.error());
   if (batch && *batch && !(*batch)->messages.empty())
     co_return visit_batch(tenant, range.from, **batch, visit);
-  if (!batch || *batch) {
+
+  // If the log should have the offset, its record is damaged or missing, and the scan continues after it.
+  const bool left_log = batch && !*batch;
+  if (!left_log) {
     const auto damaged = logs_.locate(log_of(pid, at->queue_id), pid, range.from, 1);
     const std::uint64_t next =
         damaged && !damaged->empty() ? std::min(range.end, damaged->front().end) : range.end;
-    co_return Scanned{next, next - range.from};
+    co_return Scanned{.next = next, .unreadable = next - range.from};
   }
 
   auto history = history_of(pid);
   if (!history || !history->may_have(0))
-    co_return Scanned{at ? std::min(range.end, at->log_start) : range.end};
-  constexpr std::uint64_t kLakeBytesMin = 1 << 20;  // each call looks up the files again
+    co_return Scanned{.next = at ? std::min(range.end, at->log_start) : range.end};
+
+  // Every read of the lake looks up its files again, so small reads would be wasteful.
+  constexpr std::uint64_t kLakeBytesMin = 1 << 20;
   history->range.bytes_max = std::max(range.bytes_max, kLakeBytesMin);
   const auto found = co_await from_lake(history_->read(history->only(range.from, range.end - 1)), resume);
   if (!found) co_return found.error();
-  Scanned out{found->start};
+
+  Scanned out{.next = found->start};
   for (const Message& message : found->read.messages) {
     ++out.next;
     const auto payload = [&message]() -> RequestResult<BytesView> { return message.payload; };
@@ -160,12 +186,14 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
   co_return out;
 }
 
-// Payloads that are compressed singly are expanded one at a time, because together they may have any size.
+// Visits the messages of `batch`, and counts the offsets that it lacks as unreadable. Payloads that were
+// compressed individually are decompressed one at a time, because together they may have any size.
 Reader::Scanned Reader::visit_batch(const std::string& tenant, std::uint64_t from,
                                     const qlog::ReadBatch& batch, Visit visit) const {
-  Scanned out{from};
+  Scanned out{.next = from};
   for (const qlog::ReadMessage& stored : batch.messages) {
     out.unreadable += stored.offset - std::exchange(out.next, stored.offset + 1);
+
     Bytes buffer;
     const auto payload = [&, &frame = stored.frame]() -> RequestResult<BytesView> {
       BytesView text = frame.payload;
@@ -189,9 +217,13 @@ Messages Reader::range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std
   for (std::uint64_t bytes = 0; next <= last && bytes < bytes_max; bytes = out.bytes()) {
     const auto left =
         static_cast<std::uint32_t>(std::min<std::uint64_t>(last - next + 1, bounds_.read_messages));
-    auto batch = logs_.read(log, pid, next, {last + 1, left, bytes_max - bytes});
+    auto batch =
+        logs_.read(log, pid, next,
+                   {.end_offset = last + 1, .messages_max = left, .payload_bytes_max = bytes_max - bytes});
     if (!batch || batch->messages.empty() || batch->messages.front().offset != next) break;
     if (next != first && batch->messages.front().frame.payload.size() > bytes_max - bytes) break;
+
+    // Keep only the messages before the first missing offset.
     auto gap = batch->messages.begin();
     for (; gap != batch->messages.end() && gap->offset == next; ++gap) ++next;
     batch->messages.erase(gap, batch->messages.end());
@@ -206,10 +238,18 @@ Messages Reader::redriven_copies(Pid pid, std::string_view group, std::uint64_t 
   for (std::uint64_t offset = first, bytes = 0; offset <= last && bytes < bytes_max; ++offset) {
     auto found = store::kRedriven.get(store_.read(), {pid, group, static_cast<std::int64_t>(offset)});
     if (!found || !found->has_copy) break;
+
     const auto row = std::make_shared<const store::RedrivenRow>(*std::move(found));
     const auto [stored, encrypted] = DeadLetterPayload::decode(row->payload);
-    out.messages.push_back({offset, row->failed_at, row->message_id.value_or(Uuid{}), row->transaction_id,
-                            std::nullopt, std::nullopt, false, encrypted, stored});
+    out.messages.push_back({.offset = offset,
+                            .ts_us = row->failed_at,
+                            .id = row->message_id.value_or(Uuid{}),
+                            .transaction_id = row->transaction_id,
+                            .trace_id = std::nullopt,
+                            .producer_sub = std::nullopt,
+                            .null_payload = false,
+                            .encrypted = encrypted,
+                            .payload = stored});
     out.buffers.emplace_back(row, &row->payload);
     bytes += row->payload.size() + row->transaction_id.size();
   }
@@ -217,9 +257,10 @@ Messages Reader::redriven_copies(Pid pid, std::string_view group, std::uint64_t 
 }
 
 Result<std::optional<Uuid>> Reader::id_of(Pid pid, std::uint64_t queue_id, std::uint64_t offset) const {
-  const auto batch = logs_.read(log_of(pid, queue_id), pid, offset, {offset + 1, 1, UINT64_MAX});
+  const qlog::ReadLimits one{.end_offset = offset + 1, .messages_max = 1, .payload_bytes_max = UINT64_MAX};
+  const auto batch = logs_.read(log_of(pid, queue_id), pid, offset, one);
   if (batch && !batch->messages.empty()) return std::optional(batch->messages.front().frame.message_id);
-  // A read error below the start is harmless: the message has expired and may be being reclaimed.
+  // A read error below the partition's start is not damage: reclamation may be deleting the expired record.
   if (!batch && retains(pid, static_cast<std::int64_t>(offset))) return batch.error();
   return std::optional<Uuid>();
 }
@@ -236,13 +277,16 @@ Messages Reader::whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t off
   Messages out;
   const auto append = locate_append(pid, queue_id, offset).value_or(std::nullopt);
   if (!append) return out;
-  auto batch =
-      logs_.read(log_of(pid, queue_id), pid, append->base_offset, {append->end, append->count, UINT64_MAX});
+
+  const qlog::ReadLimits whole{
+      .end_offset = append->end, .messages_max = append->count, .payload_bytes_max = UINT64_MAX};
+  auto batch = logs_.read(log_of(pid, queue_id), pid, append->base_offset, whole);
   if (batch) append_messages(out, std::move(*batch));
   return out;
 }
 
-// Uses the append's row or, once that is evicted, the log's index.
+// Returns the first offset and the time of the append that contains `offset`. They come from the append's row
+// or, once the row is evicted, from the log's index.
 Result<std::optional<Reader::AppendStart>> Reader::append_at(Pid pid, std::uint64_t queue_id,
                                                              std::int64_t offset) const {
   if (const auto view = store_.read(); const auto row = store::append_at(view, pid, offset))

@@ -16,10 +16,10 @@
 //    a lake keep removed records for longer, so their records are filtered: by BaseRow::hides(), and by the
 //    span of time that History computes.
 // 2. If the log returns an error, nothing, or offsets with a gap, log_start is read again. Records are
-// deleted
-//    only after log_start has passed them, so the new value tells a removal from damage.
-// 3. The log is read first, and the base or the lake afterwards. Messages only ever move out of the log, and
-//    are in their new place before log_start passes them, so a message that moves is found in one of the two.
+//    deleted only after log_start has passed them, so the new value tells a removal from damage.
+// 3. A message that may be in the log is looked for there first, and in the base or the lake afterwards.
+//    Messages only ever leave the log, and are in their new place by the time that log_start passes them, so
+//    a message that moves during a read is found in one place or the other.
 //
 // For example, a fetch of offset 100 copies log_start = 90. Retention then raises log_start to 150, and the
 // log's first record is now at 150. Returning that record would make the consumer skip 50 messages unnoticed.

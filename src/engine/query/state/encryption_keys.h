@@ -18,7 +18,7 @@ class PayloadCipher;
 
 namespace queen::query {
 
-// Returns that error, with the key id and the remedy.
+// Returns the error encryption_key_missing, whose text has the key id and the remedy.
 RequestError key_missing_error(std::string_view key_id);
 
 enum class KeyState : std::uint8_t {
@@ -30,7 +30,7 @@ enum class KeyState : std::uint8_t {
 // Thread-safe. It reads the store, so the caller must not hold the store lock.
 class EncryptionKeys {
  public:
-  // The cipher and the store outlive it. `cipher` is null on a node without a key.
+  // The cipher and the store must outlive this object. `cipher` is null on a node without a key.
   EncryptionKeys(const crypto::PayloadCipher* cipher, const StateReads& state)
       : cipher_(cipher), state_(state) {}
 

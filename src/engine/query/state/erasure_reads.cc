@@ -74,6 +74,7 @@ bool may_lack_erasures(const store::View& view, std::string_view tenant, std::st
   if (const auto flag = store::kFlags.get(view, machine::kRestoredAtFlag))
     restored_at = std::max(restored_at, store::decode_i64_row(*flag).value_or(0));
   if (restored_at == 0) return false;
+
   const auto synced = store::kKv.get(view, {tenant, machine::kSinkNamespace, machine::kErasureSyncKey});
   return synced && synced->updated <= restored_at && !machine::sinks_mirroring(view, tenant, queue).empty();
 }
@@ -85,6 +86,7 @@ bool ErasureReads::may_lack_erasures(std::string_view tenant, std::string_view q
 bool ErasureReads::has_derived_messages(std::string_view tenant, std::string_view queue) const {
   const auto synced = machine::sink_row(store_.read(), tenant, machine::kErasureSyncKey);
   if (!synced) return false;
+
   bool found = false;
   const Bytes prefix = store::kKv.prefix(tenant, machine::kSinkNamespace) + machine::derived_prefix(queue);
   each_row(store_, store::kKv, prefix, [&](const store::KvRow& row) {

@@ -31,17 +31,20 @@ KvListPage KvReads::list(const std::string& tenant, const KvListQuery& query, st
   const Bytes ns = store::kKv.prefix(tenant, query.ns);
   const std::int64_t now = std::max(wall_us, machine::safe_time_us(store_.read()));
   RowScan scan(store_, store::kKv, ns + query.prefix);
-  // The first key above `after` is `after` with a zero byte.
+  // The lowest possible key above `after` is `after` followed by a zero byte.
   if (!query.after.empty() && query.after >= query.prefix) scan.start_at(ns + query.after + '\0');
+
   scan.run([&](const store::Stored<store::KvKey, store::KvRow>& stored) {
     if (query.keep && !query.keep(stored.encoded_key.substr(ns.size()))) return true;
     auto row = stored.row();
     const bool expired = !row.live_at(now);
     if (expired && !query.include_expired) return true;
+
     out.truncated = out.rows.size() == query.limit || out.bytes >= kPageValueBytesMax;
     if (out.truncated) return false;
     if (!query.values) row.value.clear();
-    out.rows.push_back({Bytes(stored.encoded_key.substr(ns.size())), std::move(row), expired});
+    out.rows.push_back(
+        {.key = Bytes(stored.encoded_key.substr(ns.size())), .row = std::move(row), .expired = expired});
     out.bytes += out.rows.back().key.size() + out.rows.back().row.value.size();
     return true;
   });

@@ -21,7 +21,7 @@ struct KvListQuery {
   std::uint32_t limit = 100;  // at least 1
   bool include_expired = false;
   bool values = true;  // if false, values are omitted and not counted in `bytes`
-  std::function<bool(std::string_view key)> keep{};  // if set, the other keys are left out
+  std::function<bool(std::string_view key)> keep{};  // if set, only the keys that it accepts are listed
 };
 struct KvListed {
   std::string key;
@@ -30,7 +30,7 @@ struct KvListed {
 };
 struct KvListPage {
   std::vector<KvListed> rows;  // in byte order of their keys
-  bool truncated = false;      // there are more
+  bool truncated = false;      // more keys follow
   std::uint64_t bytes = 0;     // of the page's keys and values
 };
 

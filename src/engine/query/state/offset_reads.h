@@ -10,7 +10,7 @@ namespace queen::query {
 // Thread-safe and cheap to construct. It reads memory only, and sees what this node has applied.
 class OffsetReads {
  public:
-  // Both arguments outlive it.
+  // Both arguments must outlive this object.
   OffsetReads(const StateReads& state, std::string_view tenant) : store_(state.rows()), tenant_(tenant) {}
 
   struct Committed {

@@ -15,6 +15,7 @@ CursorState state_of(SharedBytes group, const store::CursorRow& row, std::int64_
   out.held = row.held();
   if (row.redrive) out.redriven = static_cast<std::int64_t>(row.redrive->waiting);
   if (!row.worker || !row.batch_end) return out;
+
   if (machine::detail::lease_live(row, now_us)) out.lease_expires = row.lease_expires;
   out.on_redriven = row.on_redriven();
   out.leased_from = out.on_redriven ? row.redrive->head : std::max(row.committed + 1, log_start);
@@ -68,9 +69,13 @@ const CursorStates& CursorReader::read(const store::View& view, Pid pid, const s
   const std::int64_t oldest = store::first_readable(view, partition);
   const auto imply = [&](const Registered& one) {
     if (oldest > partition.last_offset || partition.last_created_at < one.since_us) return;
-    cursors_.push_back({one.group, store::estimated_start(view, pid, partition, one.since_us) - 1, true});
+    cursors_.push_back({.group = one.group,
+                        .committed = store::estimated_start(view, pid, partition, one.since_us) - 1,
+                        .implied = true});
   };
-  auto next = registered_.begin();  // they are ordered by name, like the cursors
+
+  // The registered groups and the stored cursors are both ordered by name, so one pass merges them.
+  auto next = registered_.begin();
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
     for (; next != registered_.end() && next->group.view() <= group.name.view(); ++next)
       if (next->group.view() != group.name.view()) imply(*next);
@@ -78,6 +83,7 @@ const CursorStates& CursorReader::read(const store::View& view, Pid pid, const s
     return true;
   });
   std::for_each(next, registered_.end(), imply);
+
   for (CursorState& cursor : cursors_) {
     cursor.beyond_log = oldest < partition.log_start;
     // As in Kafka, the lag of a group inside the base counts offsets, including those of removed records.
@@ -117,7 +123,8 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
-// A group that has not read the partition holds messages back, but completes none.
+// An implied cursor can lower the result, because its group has yet to read the messages. It cannot raise the
+// result, because its group has completed nothing.
 std::int64_t consumed_to(const CursorStates& cursors) {
   std::optional<std::int64_t> named;
   std::int64_t queue_mode = -1, implied = INT64_MAX;
@@ -147,13 +154,19 @@ Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition,
                      std::int64_t now_us) {
   auto failure = machine::last_failure(cursor, now_us);
   machine::to_head_cursor(cursor);
+
   const bool below_log = cursor.on_redriven() || offset < partition.log_start;
   const std::int64_t first = std::max(cursor.committed + 1, below_log ? 0 : partition.log_start);
   const std::int64_t last =
       std::max({first, cursor.batch_end.value_or(first), failure ? failure->offset : first});
   if (offset < first || offset > last) return {};
-  Attempts out{cursor.attempt_offset == first ? cursor.attempt_count : 0, cursor.batch_retry_count, 0, {}};
-  // The error of a batch is shown on its head too, which is delivered again because of it.
+
+  Attempts out{.deliveries = cursor.attempt_offset == first ? cursor.attempt_count : 0,
+               .failures = cursor.batch_retry_count,
+               .expired_leases = 0,
+               .last_error = {}};
+  // The error is shown on the message that failed, and also on the first unsettled message of the batch,
+  // which is delivered again because of that failure. An expired lease is shown on all its messages.
   if (failure && !failure->error.empty() && failure->offset >= first &&
       (failure->lease_expired || offset == first || offset == failure->offset))
     out.last_error = std::move(failure->error);
@@ -164,12 +177,14 @@ Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition,
 MessageStats message_stats(const store::Partition& row, const CursorStates& cursors) {
   MessageStats out;
   out.total = row.last_offset + 1 - row.log_start;
-  // A position may be beyond the end.
+
+  // A client can set a cursor beyond the partition's end, which would make the difference negative.
   const auto unread = std::max<std::int64_t>(0, row.last_offset + 1 - first_unconsumed(row, cursors));
   out.unconsumed = unread;
   for (const CursorState& cursor : cursors)
     out.unconsumed = std::max(out.unconsumed, std::min(cursor.unread(row), unread) + cursor.redriven);
   if (out.unconsumed == 0) return out;
+
   for (const auto& [first, last] : leased_ranges(cursors)) out.processing += last + 1 - first;
   out.processing = std::min(out.processing, out.unconsumed);
   return out;

@@ -39,28 +39,28 @@ struct OffsetRange {
 using OffsetRanges = SmallVector<OffsetRange, 2>;
 // Sorts the ranges, and joins those that overlap or are adjacent.
 void coalesce(OffsetRanges& ranges);
-// `ranges` are disjoint and ascending.
+// Returns whether one of `ranges`, which must be disjoint and ascending, contains `offset`.
 bool in_ranges(const OffsetRanges& ranges, std::int64_t offset);
 
-// Where a group stands in a partition. Every count and status of messages is derived from these.
+// A group's position and lease in one partition.
 struct CursorState {
   SharedBytes group;
   std::int64_t committed = -1;
   bool implied = false;  // the group is registered and has unread messages, but no cursor yet
   std::optional<std::int64_t> lease_expires{};   // of a live lease
   std::int64_t leased_from = 0, leased_to = -1;  // the unsettled offsets of a lease, which may have expired
-  bool on_redriven = false;                      // they are of redriven messages
+  bool on_redriven = false;                      // the leased offsets are those of redriven messages
   std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
   std::uint64_t consumed = 0;
   bool beyond_log = false;  // the group can read below log_start, in the lake or in the base
   bool held = false;        // see CursorRow::held()
 
   bool queue_mode() const;
-  // The next offset to read. It may be beyond the end.
+  // Returns the next offset that the group will read, which may be beyond the partition's end.
   std::int64_t next(const store::Partition& row) const {
     return std::max(committed + 1, beyond_log ? 0 : row.log_start);
   }
-  // These count messages. The first two include leased ones.
+  // unread(), backlog() and processing() count messages. unread() and backlog() include the leased ones.
   std::int64_t unread(const store::Partition& row) const {
     return std::max<std::int64_t>(0, row.last_offset + 1 - next(row));
   }
@@ -74,7 +74,8 @@ struct CursorState {
 };
 using CursorStates = std::vector<CursorState>;
 
-// Reads the cursors of a queue's partitions. It knows the groups that were registered when it was made.
+// Reads the cursors of a queue's partitions. It adds implied cursors only for the groups that were registered
+// when the reader was constructed.
 class CursorReader {
  public:
   struct Registered {
@@ -95,15 +96,17 @@ class CursorReader {
 
 // Returns null if the group has no cursor, or only an implied one.
 const CursorState* find_cursor(const CursorStates& cursors, std::string_view group);
-// Returns the last offset consumed by the slowest named group, else by queue mode, else -1.
+// Returns the last offset that the slowest named group has consumed. If no named group has a cursor, returns
+// that of queue mode, or -1 if queue mode has no cursor either.
 std::int64_t consumed_to(const CursorStates& cursors);
-// Returns the offset after that, or the first retained one.
+// Returns the offset after consumed_to(), or the first retained offset if that is higher.
 inline std::int64_t first_unconsumed(const store::Partition& row, const CursorStates& cursors) {
   return std::max(consumed_to(cursors) + 1, row.log_start);
 }
 // Returns the unconsumed offsets that are inside any live lease, coalesced.
 OffsetRanges leased_ranges(const CursorStates& cursors);
-// Returns zeros unless `offset` is next for the cursor, or in its last batch.
+// Returns the deliveries and failures of the message at `offset`. A cursor records them only for its next
+// message and its last batch, so the result is zero for any other offset.
 Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition, std::int64_t offset,
                      std::int64_t now_us);
 
@@ -121,7 +124,8 @@ class QueueSegments {
   std::uint64_t count_ = 0;
 };
 
-// Does not set dead_letter or retained_bytes, which callers may read for the whole queue instead.
+// Counts a partition's messages by status. It does not set `dead_letter` or `retained_bytes`, which callers
+// may read for the whole queue instead.
 MessageStats message_stats(const store::Partition& row, const CursorStates& cursors);
 std::int64_t dead_letters_of(const store::View& view, Pid pid);
 // Returns zeros if the queue does not exist.
@@ -130,7 +134,7 @@ store::QueueCounters counters_of(const store::View& view, std::string_view tenan
 // Scans the partitions of a queue together with their cursors.
 class CursorScan {
  public:
-  // `store` and `clock` outlive it.
+  // `store` and `clock` must outlive the scan.
   CursorScan(const store::SharedStore& store, Clock& clock, std::string_view tenant, std::string_view queue)
       : clock_(clock), partitions_(store, tenant, queue) {}
 
@@ -140,7 +144,7 @@ class CursorScan {
   bool step(Visit visit);
   // Runs all remaining steps.
   void run(Visit visit);
-  // During a visit, the log_time_us() of its step.
+  // Returns the log_time_us() at which the current step began. It is valid during a visit.
   std::int64_t now_us() const { return now_us_; }
 
  private:

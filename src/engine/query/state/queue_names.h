@@ -8,14 +8,16 @@
 
 namespace queen::query {
 
-// Thread-safe. Scans a tenant's queues when it misses an id, unless no queue has been created since the last
-// scan.
+// Thread-safe. If an id is not cached, it scans the tenant's queues, unless no queue has been created since
+// it last scanned them.
 class QueueNames {
  public:
-  // Returns the name that the queue has or had, or an empty one.
+  // Returns the name of the queue, which may have been deleted since, or an empty string if the id is
+  // unknown.
   std::string find(const store::SharedStore& store, std::string_view tenant, const Uuid& id) {
     const MutexLock lock(mutex_);
     if (std::string name = cached(tenant, id); !name.empty()) return name;
+
     const std::uint64_t next_id = store.read()->next_id();
     if (std::exchange(next_id_, next_id) != next_id) tenants_.clear();
     if (const auto added = tenants_.try_emplace(std::string(tenant)); added.second)
@@ -32,7 +34,7 @@ class QueueNames {
   }
 
   Mutex mutex_;                                   // taken before the store's lock
-  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;  // of the store, before the scans
+  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;  // the store's next_id() before the cached scans
   std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_ GUARDED_BY(mutex_);
 };
 

@@ -27,11 +27,16 @@ std::optional<std::vector<StateReads::Pause>> StateReads::pauses(std::string_vie
   const auto view = store_.read();
   const store::QueueRow* row = machine::detail::queue_row(view, tenant, queue);
   if (row == nullptr) return std::nullopt;
+
   std::vector<Pause> out;
-  if (row->pauses.queue) out.push_back({std::nullopt, std::nullopt, *row->pauses.queue});
-  for (const auto& [group, at] : row->pauses.groups) out.push_back({group, std::nullopt, at});
-  for (const auto& [pid, at] : row->pauses.partitions)
-    if (view->partition(pid)) out.push_back({std::nullopt, std::string(view->partition_name(pid)), at});
+  if (row->pauses.queue)
+    out.push_back({.group = std::nullopt, .partition = std::nullopt, .at_us = *row->pauses.queue});
+  for (const auto& [group, at] : row->pauses.groups)
+    out.push_back({.group = group, .partition = std::nullopt, .at_us = at});
+  for (const auto& [pid, at] : row->pauses.partitions) {
+    if (!view->partition(pid)) continue;
+    out.push_back({.group = std::nullopt, .partition = std::string(view->partition_name(pid)), .at_us = at});
+  }
   return out;
 }
 
@@ -39,21 +44,28 @@ std::optional<StateReads::Holds> StateReads::holds(std::string_view tenant, std:
                                                    const std::optional<std::string>& group,
                                                    std::size_t limit) const {
   if (machine::detail::queue_row(store_.read(), tenant, queue) == nullptr) return std::nullopt;
+
   Holds out;
-  each_partition(
-      store_, tenant, queue, [&](const store::View& view, Pid pid, const store::Partition& partition) {
-        view.each_cursor(pid, [&](const store::Group& owner, const store::CursorRow& cursor) {
-          if (!cursor.held() || (group && *group != owner.name.view()) || ++out.total > limit) return true;
-          const std::int64_t oldest = store::first_readable(view, partition);
-          const std::int64_t unread = partition.last_offset + 1 - std::max(cursor.committed + 1, oldest);
-          const auto redriven = static_cast<std::int64_t>(cursor.redrive ? cursor.redrive->waiting : 0);
-          out.first.push_back({owner.name.str(), std::string(view.partition_name(pid)), cursor.held_offset(),
-                               cursor.on_redriven() || cursor.held_offset() >= oldest,
-                               std::max<std::int64_t>(unread, 0) + redriven, cursor.failure});
-          return true;
-        });
-        return true;
-      });
+  const auto visit = [&](const store::View& view, Pid pid, const store::Partition& partition) {
+    view.each_cursor(pid, [&](const store::Group& owner, const store::CursorRow& cursor) {
+      if (!cursor.held() || (group && *group != owner.name.view())) return true;
+      ++out.total;
+      if (out.total > limit) return true;
+
+      const std::int64_t oldest = store::first_readable(view, partition);
+      const std::int64_t unread = partition.last_offset + 1 - std::max(cursor.committed + 1, oldest);
+      const auto redriven = static_cast<std::int64_t>(cursor.redrive ? cursor.redrive->waiting : 0);
+      out.first.push_back({.group = owner.name.str(),
+                           .partition = std::string(view.partition_name(pid)),
+                           .offset = cursor.held_offset(),
+                           .retained = cursor.on_redriven() || cursor.held_offset() >= oldest,
+                           .messages = std::max<std::int64_t>(unread, 0) + redriven,
+                           .failure = cursor.failure});
+      return true;
+    });
+    return true;
+  };
+  each_partition(store_, tenant, queue, visit);
   return out;
 }
 

@@ -28,7 +28,7 @@ inline constexpr std::string_view kSwitchedOff = "0";  // the flag's value when 
 // Thread-safe; lives as long as the broker. It never sees a partly applied entry.
 class StateReads {
  public:
-  // Without `names`, each queue_name() is a scan.
+  // `names` caches the results of queue_name(). Without it, every call scans the tenant's queues.
   explicit StateReads(const store::SharedStore& store, QueueNames* names = nullptr)
       : store_(store), names_(names) {}
 
@@ -46,7 +46,7 @@ class StateReads {
   std::optional<store::QuotaRow> quota(store::QuotaKind kind, std::string_view tenant) const;
   // Returns the quotas of this kind, with their tenants.
   std::vector<std::pair<std::string, store::QuotaRow>> quotas(store::QuotaKind kind) const;
-  // A pause of a group or a partition, or with neither, of the queue.
+  // A pause of one group or one partition. If neither is set, the whole queue is paused.
   struct Pause {
     std::optional<std::string> group, partition;
     std::int64_t at_us = 0;
@@ -58,8 +58,8 @@ class StateReads {
   struct Hold {
     std::string group, partition;
     std::int64_t offset = 0;    // of the held message
-    bool retained = true;       // false if that has been removed since
-    std::int64_t messages = 0;  // that wait, including it
+    bool retained = true;       // false if the held message has been removed since
+    std::int64_t messages = 0;  // the messages that wait, including the held one
     std::optional<store::DeliveryFailure> failure;
   };
   struct Holds {

@@ -37,6 +37,7 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
     out.push_back({std::move(key), store::kStreamsState.row_of(row)});
     return true;
   };
+
   const auto view = store_.read();
   if (!tenant_owns(view, tenant, query, pid)) return tl::unexpected(StreamsStateError::not_found);
   if (!filter.keys.empty()) {
@@ -46,7 +47,8 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
     }
     return out;
   }
-  // Remove the name's two-byte terminator to get a key prefix.
+
+  // An encoded name ends with a two-byte terminator. Without it, the key is a prefix of all longer names.
   Bytes start = store::kStreamsState.key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
   bool fits = true;
@@ -62,19 +64,24 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
 std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& tenant, const Uuid& query,
                                                              const StreamsPartitionFilter& filter) const {
   if (!store::kStreamsQueries.contains(store_.read(), {tenant, query})) return std::nullopt;
+
   StreamsPartitionPage page;
   std::optional<Pid> skipped = filter.after;
   const auto visit = [&](const store::View& view,
                          const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
     const Pid pid = stored.key().pid;
     if (pid == skipped) return true;
+
     if (page.partitions.empty() || page.partitions.back().pid != pid) {
       page.more = page.partitions.size() == filter.limit;
       if (page.more) return false;
       auto row = store::named_partition(view, pid);
       if (!row) return true;  // its queue is being deleted
-      page.partitions.push_back({pid, std::move(row->queue), std::move(row->partition), 0});
+      page.partitions.push_back(
+          {.pid = pid, .queue = std::move(row->queue), .name = std::move(row->partition), .updated_us = 0});
     }
+
+    // One recent row disqualifies its partition, whose remaining rows are then skipped.
     std::int64_t& newest = page.partitions.back().updated_us;
     newest = std::max(newest, stored.row().updated);
     if (filter.untouched_since_us && newest > *filter.untouched_since_us) {
@@ -83,6 +90,7 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
     }
     return true;
   };
+
   RowScan scan(store_, store::kStreamsState, store::kStreamsState.prefix(query));
   if (filter.after) scan.start_at(store::kStreamsState.prefix(query, *filter.after));
   scan.run(visit);

@@ -38,7 +38,7 @@ struct StreamsPartitionPage {
 };
 
 // Thread-safe. Do not call it on a connection thread: state() reads any number of rows under one lock, so
-// that it never sees part of a cycle.
+// that it never sees only some of the rows that one cycle of a stream query has written.
 class StreamsReads {
  public:
   explicit StreamsReads(const StateReads& state) : store_(state.rows()) {}

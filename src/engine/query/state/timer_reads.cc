@@ -6,7 +6,7 @@ namespace queen::query {
 namespace {
 
 constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and errors
-// Steps are small because a row may hold a payload of 1 MB.
+// A scan holds the store's lock for only this many rows, because a timer may have a payload of 1 MB.
 constexpr std::size_t kTimersPerStep = 64;
 
 }  // namespace
@@ -24,10 +24,12 @@ TimerPage TimerReads::page(std::string_view tenant, std::string_view queue, std:
   std::size_t bytes = 0;
   RowScan scan(store_, store::kTimers, store::kTimers.prefix(tenant, queue), kTimersPerStep);
   if (!after.empty()) scan.start_at(store::kTimers.key(tenant, queue, after));
+
   scan.run([&](store::TimerKey key, store::TimerRow row) {
     if ((!after.empty() && key.timer == after) || (keep && !keep(key.timer))) return true;
     out.truncated = out.timers.size() >= limit || bytes > kTimerPageBytesMax;
     if (out.truncated) return false;
+
     TimerView& timer = out.timers.emplace_back(std::move(key.timer), std::move(row));
     timer.row.payload = Bytes();
     bytes += timer.key.size() + timer.row.transaction_id.size() +

@@ -27,7 +27,7 @@ class TimerReads {
 
   std::optional<TimerView> peek(std::string_view tenant, std::string_view queue, std::string_view key) const;
   // Returns up to `limit` timers with keys above `after` (empty = from the start); fewer if they are large.
-  // If `keep` is set, the other keys are left out.
+  // If `keep` is set, only the keys that it accepts are listed.
   TimerPage page(std::string_view tenant, std::string_view queue, std::string_view after, std::size_t limit,
                  const std::function<bool(std::string_view key)>& keep = {}) const;
   // Counts the queue's timers whose key starts with `prefix`, which must not contain NUL.

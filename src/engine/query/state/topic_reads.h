@@ -13,14 +13,15 @@ using machine::Topic;
 // Thread-safe and cheap to construct. It reads memory only, and sees what this node has applied.
 class TopicReads {
  public:
-  // Both arguments outlive it.
+  // Both arguments must outlive this object.
   TopicReads(const StateReads& state, std::string_view tenant) : state_(state), tenant_(tenant) {}
 
   std::optional<Topic> find(std::string_view name) const;
   std::optional<Topic> find(const Uuid& id) const;
-  // Sorted by name, after the internal topic.
+  // Returns the internal offsets topic, followed by the tenant's topics in order of their names.
   std::vector<Topic> all() const;
-  // Returns the topics on which the group has limits of its own, with those. Visits every queue.
+  // Returns each topic on which the group has limits of its own, paired with those limits. Visits every
+  // queue.
   std::vector<std::pair<std::string, store::GroupLimits>> group_limits(std::string_view group) const;
 
   // Returns the topics and partitions for which an open transaction has an offset of the group (KIP-447).

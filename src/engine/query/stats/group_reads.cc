@@ -43,6 +43,7 @@ void GroupReads::add_cursor(const store::View& view, Pid pid, const store::Parti
   cursor.total_consumed = state.consumed;
   cursor.implied = state.implied;
   cursor.lease_id = state.lease_expires ? store::cursor_of(view, pid, state.group)->worker : std::nullopt;
+
   cursor.lag = static_cast<std::uint64_t>(state.backlog(row));
   cursor.oldest_us = cursor.lag > 0 ? batch.now : 0;
   cursor.lag_us = 0;
@@ -53,7 +54,7 @@ void GroupReads::add_cursor(const store::View& view, Pid pid, const store::Parti
     if (const auto append = store::append_at(view, pid, first))
       cursor.oldest_us = append->created_at;
     else
-      batch.cold.push_back({batch.count - 1, pid, first});
+      batch.cold.push_back({.index = batch.count - 1, .pid = pid, .offset = first});
   }
 }
 
@@ -74,6 +75,7 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
   CursorScan scan(store_, clock_, tenant, queue);
   CursorBatch batch;
   LimitFinder limits;
+
   for (bool more = true; more;) {
     batch.count = 0;
     batch.cold.clear();
@@ -87,6 +89,7 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
           }
           return true;
         });
+
     compute_lags(queue_id, batch);
     for (GroupCursor& cursor : batch.used()) visit(cursor);
   }
@@ -97,6 +100,7 @@ std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
   for (const std::string& queue : queue_names(tenant))
     each_cursor(tenant, queue, std::nullopt,
                 [&](const GroupCursor& cursor) { add(found[cursor.group][queue], cursor); });
+
   std::vector<GroupOnQueue> out;
   for (auto& [group, queues] : found) {
     for (auto& [queue, sums] : queues) {
@@ -113,7 +117,7 @@ std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
 std::vector<GroupOnQueue> GroupReads::one(const std::string& tenant, const std::string& group) {
   std::vector<GroupOnQueue> out;
   for (const std::string& queue : queue_names(tenant)) {
-    GroupOnQueue on{queue, group, {}, {}, 0, 0, 0, 0, false};
+    GroupOnQueue on{.queue = queue, .group = group, .registration = {}, .cursors = {}};
     each_cursor(tenant, queue, group, [&](const GroupCursor& cursor) {
       add(on, cursor);
       on.cursors.push_back(cursor);
@@ -137,14 +141,17 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
   return out;
 }
 
-// Returns nullopt for a cursor that was never advanced or set.
+// Returns the group's position without the names of queue and partition. Returns nullopt if the group has no
+// cursor, or one that was never advanced or set.
 std::optional<PositionResponse> GroupReads::position_at(const store::View& view, Pid pid,
                                                         const std::string& group) const {
   auto cursor = store::cursor_of(view, pid, group);
   if (!cursor) return std::nullopt;
   if (cursor->committed < 0 && !cursor->set_to_start && cursor->metadata.empty()) return std::nullopt;
-  return PositionResponse{
-      {}, {}, static_cast<std::uint64_t>(cursor->committed + 1), std::move(cursor->metadata)};
+  return PositionResponse{.queue = {},
+                          .partition = {},
+                          .offset = static_cast<std::uint64_t>(cursor->committed + 1),
+                          .metadata = std::move(cursor->metadata)};
 }
 
 std::vector<PositionResponse> GroupReads::requested_positions(

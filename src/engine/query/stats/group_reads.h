@@ -36,7 +36,9 @@ class GroupReads final : public Groups {
     std::int64_t offset = 0;
   };
   struct CursorBatch {
-    std::vector<GroupCursor> cursors;  // the first `count` are used; the others keep their strings' memory
+    // Only the first `count` are in use. The others remain from earlier batches, so that their strings are
+    // reused.
+    std::vector<GroupCursor> cursors;
     std::size_t count = 0;
     std::vector<Cold> cold;
     std::int64_t now = 0;

@@ -9,8 +9,10 @@
 namespace queen::query {
 namespace {
 
-// Consumers that keep up with a rate hold its bucket near empty, and slower ones leave it near full. A bucket
-// of one token is full whenever a delivery is due, so the pop gets a quarter of an interval to come.
+// Returns whether consumers take messages as fast as the rate allows. Such consumers keep the token bucket
+// less than half full, whereas slower ones leave it nearly full. A bucket of one token is full whenever a
+// delivery is due, so it also counts as in full use for a quarter of an interval after that, in which the
+// next pop can arrive.
 bool is_in_full_use(const store::RateBucket& bucket, std::int64_t now_us) {
   if (!bucket.limit.on() || bucket.empty_at == 0) return false;
   const std::int64_t grace_us = bucket.limit.period_us() / bucket.limit.messages / 4;
@@ -27,21 +29,27 @@ std::optional<Limit> limit_of_group(const store::Allowance& allowance, std::int6
 std::optional<Limit> LimitFinder::find(const store::View& view, Pid pid, const store::Partition& row,
                                        const CursorState& cursor, std::int64_t now_us) {
   if (cursor.held) return Limit::hold;
+
   const store::Queue& queue = *view.queue(row.queue);
   const std::string_view name = cursor.group.view();
   if (!queue.row || !queue.row->limits_of(name).any() || cursor.backlog(row) == 0) return std::nullopt;
   const store::Group* group = view.find_group(queue.id, name);
   if (group == nullptr || group->commits_offsets()) return std::nullopt;
+
+  // Messages that are paused or delayed would not be delivered without the limit either.
   if (queue.row->pauses.stops(name) || queue.row->pauses.stops(pid)) return std::nullopt;
   const store::CursorRow stored = view.cursor(pid, group->id).value_or(store::CursorRow{});
   if (stored.retry_at > now_us) return std::nullopt;
   if (cursor.redriven == 0 && store::delayed_until(view, pid, row, cursor.next(row)) > now_us)
     return std::nullopt;
+
   auto known = of_groups_.find(name);
   if (known == of_groups_.end())
     known = of_groups_.emplace(name, limit_of_group(store::allowance_of(view, queue, name, now_us), now_us))
                 .first;
-  // The partition's own rate comes first, because raising another limit would not help it.
+
+  // The partition's rate is reported in preference to a limit of the group, because raising the group's limit
+  // would not help this partition.
   if (is_in_full_use(store::partition_bucket(queue, name, stored), now_us)) return Limit::partition_rate;
   if (known->second == Limit::concurrency && cursor.lease_expires) return std::nullopt;
   return known->second;

@@ -5,8 +5,8 @@
 
 namespace queen::query {
 
-// For one scan of one queue. A rate that is in full use has tokens before each delivery, so it counts as
-// reached until half of its burst is available.
+// Use one finder for one scan of one queue. A rate limit counts as reached until half of its burst is
+// available, because even a rate that is in full use has some tokens just before each delivery.
 class LimitFinder {
  public:
   // Returns the limit that the backlog of `cursor` waits for. The limits of a whole group are checked once,

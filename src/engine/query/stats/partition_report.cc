@@ -24,13 +24,16 @@ struct GroupReporter {
     return out;
   }
 
-  // Redriven messages come first, unless others are leased.
+  // Returns the first message that the group has not settled. Redriven messages are delivered before others,
+  // unless the group has a live lease on other messages.
   std::optional<GroupReport::Head> head_of(const CursorState& cursor, bool conflating) const {
-    if (cursor.lease_expires && cursor.on_redriven) return GroupReport::Head{cursor.leased_from, true};
+    if (cursor.lease_expires && cursor.on_redriven)
+      return GroupReport::Head{.offset = cursor.leased_from, .redriven = true};
     if (cursor.redriven > 0 && !cursor.lease_expires)
       if (const auto first =
               store::kRedriven.first(view, store::kRedriven.prefix(partition.pid, cursor.group.view())))
-        return GroupReport::Head{first->offset, true};
+        return GroupReport::Head{.offset = first->offset, .redriven = true};
+
     if (cursor.unread(partition.row) == 0) return std::nullopt;
     if (conflating)
       return GroupReport::Head{cursor.lease_expires ? cursor.leased_to : partition.row.last_offset};
@@ -51,9 +54,11 @@ struct GroupReporter {
     const store::Throttle throttle = store::throttle_of(
         store::allowance_of(view, queue, group.name, partition.now_us), row, partition.now_us);
     if (!throttle) return;
+
     using enum store::Throttle::Limit;
     if (throttle.limit != concurrency)
       group.ready_at = std::max(group.ready_at.value_or(0), throttle.until_us);
+
     if (group.state != DeliveryState::ready) return;
     group.state = DeliveryState::throttled;
     group.limit = throttle.limit == concurrency  ? Limit::concurrency
@@ -64,6 +69,7 @@ struct GroupReporter {
   GroupReport report(const CursorState& cursor) const {
     const store::Group& group = *view.find_group(queue.id, cursor.group);
     const store::CursorRow row = view.cursor(partition.pid, group.id).value_or(store::CursorRow{});
+
     GroupReport out;
     out.name = cursor.group.str();
     out.paused_by = paused_by(out.name);
@@ -71,18 +77,20 @@ struct GroupReporter {
     out.offset = cursor.next(partition.row);
     out.processing = cursor.processing();
     out.pending = cursor.backlog(partition.row) - out.processing;
+
     out.head = head_of(cursor, group.row && group.row->conflation);
     if (row.held()) {
-      out.head = GroupReport::Head{row.held_offset(), row.on_redriven()};
+      out.head = GroupReport::Head{.offset = row.held_offset(), .redriven = row.on_redriven()};
       out.limit = Limit::hold;
     }
     if (row.worker)
-      out.lease = GroupReport::Lease{*row.worker,
-                                     cursor.leased_from,
-                                     cursor.leased_to,
-                                     row.lease_acquired.value_or(0),
-                                     row.lease_expires.value_or(0),
-                                     !cursor.lease_expires};
+      out.lease = GroupReport::Lease{.id = *row.worker,
+                                     .first = cursor.leased_from,
+                                     .last = cursor.leased_to,
+                                     .acquired_at = row.lease_acquired.value_or(0),
+                                     .expires_at = row.lease_expires.value_or(0),
+                                     .expired = !cursor.lease_expires};
+
     if (out.head) {
       out.attempts = attempts_at(row, partition.row, out.head->offset, partition.now_us);
       const std::int64_t due_at =
@@ -91,6 +99,7 @@ struct GroupReporter {
           std::max({due_at, row.lease_expires.value_or(0), row.retry_at.value_or(0)});
       if (ready_at > partition.now_us && !row.held()) out.ready_at = ready_at;
     }
+
     out.state = state_of(out, row);
     if (out.head && !row.held() && out.state != DeliveryState::leased && !group.commits_offsets())
       add_throttle(out, row);
@@ -105,6 +114,7 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
   if (queue == nullptr || !queue->row) return RequestError{ErrorCode::not_found, "there is no such queue"};
   const auto pid = view->find_partition(queue->id, query.partition);
   if (!pid) return RequestError{ErrorCode::not_found, "the queue has no such partition"};
+
   PartitionReport out;
   out.pid = *pid;
   out.row = view->partition(*pid).value();
@@ -114,10 +124,13 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
   const CursorStates& cursors = reader.read(view, *pid, out.row, out.now_us);
   out.stats = message_stats(out.row, cursors);
 
+  // A registered group without even an implied cursor has nothing to read, and is shown at the partition's
+  // end.
   std::map<std::string_view, CursorState> groups;
   for (const CursorState& cursor : cursors) groups.emplace(cursor.group.view(), cursor);
   for (const auto& one : reader.registered())
-    groups.emplace(one.group.view(), CursorState{one.group, out.row.last_offset});
+    groups.emplace(one.group.view(), CursorState{.group = one.group, .committed = out.row.last_offset});
+
   for (const auto& [name, cursor] : groups) {
     if (query.group && query.group != name) continue;
     out.truncated = out.groups.size() == PartitionReport::kGroupsMax;
@@ -134,19 +147,23 @@ RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clo
                                                 const PartitionQuery& query) {
   auto out = report_rows(reader.store(), clock, query);
   if (!out) return out;
+
   each_row(reader.store(), store::kDlqByPos, store::kDlqByPos.prefix(out->pid),
            [&](const std::vector<Uuid>& ids) { out->stats.dead_letter += std::ssize(ids); });
+
+  // Read the head message of each group, now that the store's lock is released.
   for (GroupReport& group : out->groups) {
     if (!group.head) continue;
     const auto offset = static_cast<std::uint64_t>(group.head->offset);
     Messages read = reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
     if (read.messages.empty()) read = reader.redriven_copies(out->pid, group.name, offset, offset, 1);
     if (read.messages.empty()) {
-      // Retention may have removed it since the rows were read.
+      // The message is not damaged if retention has removed it since the rows were read.
       const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);
       if (kept && group.state > DeliveryState::unreadable) group.state = DeliveryState::unreadable;
       continue;
     }
+
     const Message& message = read.messages.front();
     group.head->id = message.id;
     group.head->transaction_id = message.transaction_id;

@@ -12,7 +12,9 @@ namespace queen::query {
 
 class Reader;
 
-// The first that applies. A report has `ready` for `no_consumer`, which only all nodes together can tell.
+// Why a group's next message is or is not being delivered. The first state that applies is reported. A
+// PartitionReport has `ready` in place of `no_consumer`, because only all nodes together know whether a
+// consumer is waiting.
 BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, held, caught_up, leased, retry_delay, delayed, unreadable,
                         throttled, no_consumer, ready)
 BOOST_DEFINE_ENUM_CLASS(PausedBy, queue, group, partition)
@@ -37,9 +39,9 @@ struct GroupReport {
 
   std::string name;
   DeliveryState state = DeliveryState::ready;
-  bool in_base = false;  // it is `unreadable` because of is_stuck_in_base()
+  bool in_base = false;  // is_stuck_in_base() is true, which makes the state `unreadable`
   std::vector<PausedBy> paused_by;
-  std::optional<Limit> limit;                // if it is held or throttled
+  std::optional<Limit> limit;                // set if the group is held or throttled
   std::optional<std::int64_t> ready_at;      // the end of the lease or delay, or the turn under a rate limit
   std::int64_t offset = 0;                   // the next to read
   std::int64_t pending = 0, processing = 0;  // messages outside and inside the live lease

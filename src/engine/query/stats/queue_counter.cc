@@ -22,19 +22,22 @@ QueueCounter::QueueCounter(const store::SharedStore& store, const Reader& reader
   each_group(store_, tenant_, queue_, [this](const store::View& view, const store::GroupKey& key) {
     const std::string& name = key.group;
     const store::Group& group = *store::group_of(view, tenant_, queue_, name);
-    registrations_.push_back({group.id, &backlog_of(name), std::nullopt});
+    registrations_.push_back({.group = group.id, .backlog = &backlog_of(name), .since_us = std::nullopt});
     if (group.row->kind != store::GroupKind::queen) counts_.kafka_groups[name] = group.row->kind;
     if (group.row->mode != store::GroupMode::all)
       registrations_.back().since_us = store::subscription_start_us(*group.row);
   });
+
+  // In a compacted queue, each sink is counted like a group that starts at the sink's committed time.
   const auto view = store_.read();
   const store::Queue* counted = view->find_queue(tenant_, queue_);
   counts_.compacted = counted != nullptr && machine::cleaning_policy(view, *counted).compacts;
   if (!counts_.compacted) return;
   for (const std::string& sink : machine::sinks_mirroring(view, tenant_, queue_))
-    sinks_.push_back({{},
-                      &counts_.sinks[sink],
-                      machine::mirrored_before_us(view, tenant_, queue_, sink, clock_.wall_us())});
+    sinks_.push_back(
+        {.group = {},
+         .backlog = &counts_.sinks[sink],
+         .since_us = machine::mirrored_before_us(view, tenant_, queue_, sink, clock_.wall_us())});
 }
 
 Backlog& QueueCounter::backlog_of(std::string_view group) {
@@ -65,8 +68,10 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   counts_.retained += stats.total;
   counts_.backlog.processing += stats.processing;
   add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
+
   for (const CursorState& cursor : cursors) {
-    if (cursor.implied) continue;  // add_unread() is exact even for evicted appends
+    // An implied cursor is only an estimate. Its group is counted exactly by add_unread() below.
+    if (cursor.implied) continue;
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
     counts_.consumed += static_cast<std::int64_t>(cursor.consumed);
@@ -74,13 +79,17 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
     add_backlog(view, backlog, pid, row, first, cursor.backlog(row));
     if (cursor.backlog(row) > 0 || cursor.held) add_flow(view, pid, row, cursor);
   }
+
   for (const Registration& sink : sinks_)
     if (row.last_created_at >= sink.since_us) add_unread(view, *sink.backlog, sink, pid, row);
+
+  // Count the registered groups that have no cursor in this partition yet.
   for (const Registration& registration : registrations_) {
     const store::Group* group = view.group(registration.group);
     if (group == nullptr || find_cursor(cursors, group->name) != nullptr) continue;
     if (!store::has_unread(view, pid, *group)) continue;
     add_unread(view, *registration.backlog, registration, pid, row);
+
     GroupFlow* flow = flow_of(view, group->name, pid, row);
     if (flow == nullptr) continue;
     if (is_stuck_in_base(view, pid, row, *group)) {
@@ -93,7 +102,7 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   }
 }
 
-// Returns null for a paused partition.
+// Returns the group's flow, or null if the partition is paused and so belongs to no flow.
 GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group, Pid pid,
                                  const store::Partition& row) {
   if (const auto& options = view.queue(row.queue)->row; options && options->pauses.stops(pid)) return nullptr;
@@ -101,6 +110,7 @@ GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group
   return found != counts_.flows.end() ? &found->second : &counts_.flows[std::string(group)];
 }
 
+// Adds the cursor's backlog to its group's flow, under what it waits for: a stall, a limit or consumers.
 void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Partition& row,
                             const CursorState& cursor) {
   GroupFlow* flow = flow_of(view, cursor.group, pid, row);
@@ -108,16 +118,20 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   if (flow == nullptr || !stored) return;
   if (is_stuck_in_base(view, pid, row, *view.find_group(row.queue, cursor.group)))
     return add_stall(*flow, {.cause = StallCause::compacted}, view.partition_name(pid));
+
   auto stall = find_stall(row, cursor, *stored, scan_.now_us());
   const auto limit =
       stall && !cursor.held ? std::nullopt : limits_.find(view, pid, row, cursor, scan_.now_us());
-  // A held message counts even if retention has removed it.
+  // The backlog is at least 1, because a held message blocks its partition even after retention has removed
+  // it.
   if (limit)
     add_backlog(view, flow->limited[*limit], pid, row, cursor.next(row),
                 std::max<std::int64_t>(cursor.backlog(row), 1));
   if (stall) return add_stall(*flow, *std::move(stall), view.partition_name(pid));
   if (limit) return;
-  if (stored->retry_at > scan_.now_us()) return;  // no consumer can shorten a retry delay
+
+  // Messages in a retry delay do not wait for consumers, since more consumers would not deliver them sooner.
+  if (stored->retry_at > scan_.now_us()) return;
   flow->leased_partitions += cursor.lease_expires ? 1 : 0;
   add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
 }
@@ -129,7 +143,11 @@ void QueueCounter::add_unread(const store::View& view, Backlog& backlog, const R
     return add_backlog(view, backlog, pid, row, first, row.last_offset + 1 - first);
   if (row.log_start > row.last_offset || row.oldest_live_at >= registration.since_us)
     return add_backlog(view, backlog, pid, row, row.log_start, row.last_offset + 1 - row.log_start);
-  deferred_.push_back({&backlog, pid, row.log_start, row.last_offset + 1, registration.since_us});
+  deferred_.push_back({.backlog = &backlog,
+                       .pid = pid,
+                       .first = row.log_start,
+                       .end = row.last_offset + 1,
+                       .since_us = registration.since_us});
 }
 
 void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pid,
@@ -137,8 +155,11 @@ void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pi
   if (messages == 0) return;
   backlog.messages += messages;
   ++backlog.partitions;
-  first = std::max(first, row.log_start);  // the age is that of what the log has
-  if (first > row.last_offset) return;     // redriven messages do not count towards the age
+
+  // The age of a backlog is that of its first unread message in the log. Messages in the lake or in a base,
+  // and redriven messages, do not count towards it.
+  first = std::max(first, row.log_start);
+  if (first > row.last_offset) return;
   // Most partitions have no message that is older than the oldest so far, and need no lookup.
   if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
   if (first == row.log_start && row.oldest_live_at)
@@ -146,7 +167,11 @@ void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pi
   else if (const auto append = store::append_at(view, pid, first))
     keep_oldest(view, backlog, append->created_at, pid);
   else
-    deferred_.push_back({&backlog, pid, first, row.last_offset + 1, std::nullopt});
+    deferred_.push_back({.backlog = &backlog,
+                         .pid = pid,
+                         .first = first,
+                         .end = row.last_offset + 1,
+                         .since_us = std::nullopt});
 }
 
 void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::int64_t timestamp,
@@ -156,7 +181,8 @@ void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::i
   backlog.oldest_partition = view.partition_name(pid);
 }
 
-// An index that cannot be read leaves its partition out of the age. /health reports the damage.
+// Completes a backlog from the log's index. If the index cannot be read, the partition is left out of the
+// backlog's age and no error is returned, because /health reports the damage.
 void QueueCounter::resolve(Deferred& deferred) {
   if (deferred.since_us) {
     deferred.first =
@@ -166,6 +192,7 @@ void QueueCounter::resolve(Deferred& deferred) {
     deferred.backlog->messages += deferred.end - deferred.first;
     ++deferred.backlog->partitions;
   }
+
   const auto timestamp = reader_.timestamp(deferred.pid, queue_id_, deferred.first);
   if (!timestamp || !*timestamp) return;
   keep_oldest(store_.read(), *deferred.backlog, **timestamp, deferred.pid);

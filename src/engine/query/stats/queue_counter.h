@@ -12,14 +12,15 @@
 
 namespace queen::query {
 
-// Calls from one thread at a time, without the store lock. They may block on the disk.
+// Call it from one thread at a time, and without the store lock. Calls may block on the disk.
 class QueueCounter {
  public:
-  // The references must outlive it.
+  // The arguments that are passed by reference must outlive this object.
   QueueCounter(const store::SharedStore& store, const Reader& reader, Clock& clock, std::string tenant,
                std::string queue);
 
-  // Counts the next batch of partitions. Returns the result after the last; do not call it again then.
+  // Counts the next batch of partitions. Returns nullopt while partitions remain, and then the counts, after
+  // which it must not be called again.
   std::optional<QueueCounts> step();
 
  private:

@@ -60,10 +60,17 @@ std::vector<QueueInfo> QueueReads::queues_of(const std::string& tenant) const {
   return out;
 }
 
-// Leaves out the name.
+// Describes a partition. The caller sets the name, and only for the partitions that it returns.
 PartitionView QueueReads::view_of(const store::View& view, Pid pid, const store::Partition& row,
                                   const CursorStates& cursors) const {
-  PartitionView out{{}, row.uuid, row.created_at, {}, 0, row.last_write_at, {}, {}};
+  PartitionView out{.name = {},
+                    .id = row.uuid,
+                    .created_at = row.created_at,
+                    .stats = {},
+                    .consumed = 0,
+                    .last_write_at = row.last_write_at,
+                    .oldest_at = {},
+                    .newest_at = {}};
   out.stats = message_stats(row, cursors);
   out.stats.dead_letter = dead_letters_of(view, pid);
   out.stats.retained_bytes = row.retained_bytes;
@@ -79,6 +86,7 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
                                            std::size_t partitions_max) {
   auto row = row_of(tenant, queue);
   if (!row) return std::nullopt;
+
   QueueView out;
   out.row = std::move(*row);
   QueueSegments segments(logs_);
@@ -93,6 +101,7 @@ std::optional<QueueView> QueueReads::queue(const std::string& tenant, const std:
         if (!out.truncated) out.partitions.emplace_back(shown).name = view.partition_name(pid);
         return true;
       });
+
   out.segments = segments.count();
   std::ranges::sort(out.partitions, {}, &PartitionView::name);
   return out;
@@ -122,6 +131,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   } else {
     queues = queues_of(tenant);
   }
+
   BusyView out;
   std::vector<Busy> heap;
   std::size_t scanned = 0;
@@ -135,12 +145,19 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
       if (out.truncated) return false;
       ++scanned;
       out.now_us = scan.now_us();
+
+      // The names are copied only if the partition enters the heap.
       const MessageStats stats = message_stats(row, cursors);
-      Busy busy{{{}, {}, row.uuid, stats.unconsumed, stats.processing, {}},
-                pid,
-                queue_id,
-                first_unconsumed(row, cursors),
-                row.last_offset};
+      Busy busy{.view = {.queue = {},
+                         .name = {},
+                         .id = row.uuid,
+                         .pending = stats.unconsumed,
+                         .processing = stats.processing,
+                         .oldest_unconsumed_at = {}},
+                .pid = pid,
+                .queue_id = queue_id,
+                .first_unconsumed = first_unconsumed(row, cursors),
+                .last_offset = row.last_offset};
       if (heap.size() == limit && !busier(busy, heap.front())) return true;
       busy.view.queue = one.name;
       busy.view.name = view.partition_name(pid);
@@ -149,6 +166,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
     });
     if (out.truncated) break;
   }
+
   std::sort_heap(heap.begin(), heap.end(), busier);
   for (Busy& busy : heap) {
     if (busy.first_unconsumed <= busy.last_offset) {
@@ -168,8 +186,9 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     out.time_us.sum += age;
     out.time_us.max = std::max(out.time_us.max, age);
   };
-  // The first unconsumed offsets whose rows are evicted. They are looked up in the log outside the store
-  // lock.
+
+  // `cold` collects the first unconsumed offsets whose append rows are evicted. Their times are looked up in
+  // the log's index after each step, when the store's lock is released.
   std::vector<std::pair<Pid, std::int64_t>> cold;
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
@@ -181,9 +200,11 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
           out.totals += stats;
           ++out.partitions;
           if (stats.unconsumed == 0) return true;
+
           ++out.lagging;
           out.offsets.sum += stats.unconsumed;
           out.offsets.max = std::max(out.offsets.max, stats.unconsumed);
+
           const std::int64_t first = first_unconsumed(row, cursors);
           if (first > row.last_offset) return true;
           if (first == row.log_start && row.oldest_live_at)
@@ -194,6 +215,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
             cold.emplace_back(pid, first);
           return true;
         });
+
     for (const auto& [pid, offset] : cold) {
       const auto timestamp = reader_.timestamp(pid, queue_id, offset);
       if (!timestamp) return timestamp.error();
@@ -201,6 +223,7 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     }
     cold.clear();
   }
+
   const auto view = store_.read();
   out.totals.dead_letter += counters_of(view, tenant, queue).dead_letters;
   return {};
@@ -217,6 +240,7 @@ RequestResult<OverviewView> QueueReads::overview(const std::string& tenant, cons
     if (Status status = add_queue(tenant, queue.name, out); !status)
       return RequestError{ErrorCode::internal, status.error().what};
   }
+
   out.namespaces = namespaces.size();
   out.tasks = tasks.size();
   const auto view = store_.read();
@@ -237,34 +261,47 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   const bool wants_all = !registration || registration->mode == store::GroupMode::all;
   DepthView out;
   out.conflation = registration && registration->conflation;
+
   // A partition whose start offset must be looked up by time in the log index, outside the store lock.
   struct Unread {
     Pid pid;
-    std::size_t at = 0;
+    std::size_t at = 0;  // the index in `out.partitions`
     std::int64_t log_start = 0, end = 0;
   };
   std::vector<Unread> unread;
   LimitFinder limits;
-  std::vector<std::size_t> limited_at;
+  std::vector<std::size_t> limited_at;  // the indexes in `out.partitions` of those that wait for a limit
   CursorScan scan(store_, clock_, tenant, queue);
+
+  const auto add_partition = [&](const store::View& view, Pid pid, const store::Partition& row,
+                                 const CursorStates& cursors) {
+    // Without a cursor, the group is taken to be at the partition's start, or at its end if the group's
+    // subscription covers none of the messages.
+    const CursorState* cursor = find_cursor(cursors, group);
+    const store::Group* reader = view.group(group_id);
+    const bool waits = cursor || !registration || (reader && store::has_unread(view, pid, *reader));
+    CursorState state =
+        cursor ? *cursor : CursorState{.group = {}, .committed = waits ? -1 : row.last_offset};
+    state.beyond_log = store::first_readable(view, row) < row.log_start;
+    if (reader != nullptr) state.group = reader->name;
+
+    const std::size_t at = out.partitions.size();
+    const bool limited = reader != nullptr && limits.find(view, pid, row, state, scan.now_us());
+    if (limited) limited_at.push_back(at);
+    out.partitions.push_back({.name = std::string(view.partition_name(pid)),
+                              .pending = state.backlog(row),
+                              .processing = state.processing()});
+
+    const bool starts_by_time =
+        !cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at;
+    if (starts_by_time)
+      unread.push_back({.pid = pid, .at = at, .log_start = row.log_start, .end = row.last_offset + 1});
+    return true;
+  };
+
   bool more = true;
   while (more) {
-    more = scan.step(
-        [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
-          const CursorState* cursor = find_cursor(cursors, group);
-          const store::Group* reader = view.group(group_id);
-          const bool waits = cursor || !registration || (reader && store::has_unread(view, pid, *reader));
-          CursorState state = cursor ? *cursor : CursorState{{}, waits ? -1 : row.last_offset};
-          state.beyond_log = store::first_readable(view, row) < row.log_start;
-          if (reader != nullptr) state.group = reader->name;
-          const bool limited = reader != nullptr && limits.find(view, pid, row, state, scan.now_us());
-          if (limited) limited_at.push_back(out.partitions.size());
-          out.partitions.push_back(
-              {std::string(view.partition_name(pid)), state.backlog(row), state.processing()});
-          if (!cursor && waits && !wants_all && store::subscription_start_us(*registration) > row.created_at)
-            unread.push_back({pid, out.partitions.size() - 1, row.log_start, row.last_offset + 1});
-          return true;
-        });
+    more = scan.step(add_partition);
     for (const Unread& one : unread) {
       const auto first = reader_.first_in_log(one.pid, queue_id, one.log_start, one.end,
                                               store::subscription_start_us(*registration));
@@ -300,11 +337,13 @@ bool QueueFilter::matches(std::string_view name, const store::QueueRow& row) con
 void QueueReads::add_partitions(const std::string& tenant, QueueActivity& queue) {
   std::set<std::string, std::less<>> groups;
   each_group(store_, tenant, queue.name, [&](const store::GroupKey& key) { groups.insert(key.group); });
+
   CursorScan scan(store_, clock_, tenant, queue.name);
   scan.run([&](const store::View&, Pid, const store::Partition& row, const CursorStates& cursors) {
     add_write_times(row, scan.now_us(), queue);
     queue.stats += message_stats(row, cursors);
     ++queue.partitions;
+
     bool leased = false;
     for (const CursorState& cursor : cursors) {
       if (!groups.contains(cursor.group.view())) groups.insert(cursor.group.str());
@@ -342,6 +381,7 @@ std::vector<QueueActivity> QueueReads::activity(const std::string& tenant, const
     queue.name = std::move(key.queue);
     queue.row = std::move(row);
   });
+
   for (QueueActivity& queue : queues) {
     add_partitions(tenant, queue);
     const auto view = store_.read();
@@ -374,6 +414,7 @@ void QueueReads::count(const std::string& tenant, QueueSummary& summary) {
     segments.add(queue_id, pid);
     return true;
   });
+
   const auto view = store_.read();
   const store::QueueCounters counters = counters_of(view, tenant, summary.name);
   sum.dead_letter = counters.dead_letters;
@@ -389,6 +430,7 @@ void QueueReads::count(const std::string& tenant, QueueSummary& summary) {
 QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail) {
   QueuesResponse out;
   for (auto& [name, row] : queues_of(tenant)) out.queues.push_back({std::move(name), std::move(row)});
+
   if (detail == QueueDetail::counts) {
     each_row(store_, store::kKv, store::kKv.prefix(tenant),
              [&](const store::KvKey& name, const store::KvRow& row) {
@@ -401,6 +443,7 @@ QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail)
                out.timer_bytes += timer.key().timer.size() + timer.value.size();
              });
   }
+
   std::ranges::stable_sort(out.queues, std::greater<>(), [](const auto& one) { return one.row.created_at; });
   for (auto& queue : out.queues) {
     if (detail == QueueDetail::counts || detail == QueueDetail::stats) {

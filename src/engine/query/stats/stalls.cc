@@ -8,10 +8,12 @@
 namespace queen::query {
 namespace {
 
-// One failure, or the restart of one consumer, is routine.
+// A message stalls its partition only after this many failures or expired leases, because a single failure,
+// or the restart of a consumer, is routine.
 constexpr std::uint32_t kStallAttemptsMin = 2;
 
-// A lease that keeps other messages waiting is reported sooner, and sooner still if it is far from expiring.
+// Returns how long a lease may be held before it counts as a stall. The time is shorter if other messages
+// wait behind the lease, and shorter still if the lease is far from expiring.
 std::int64_t tolerated_lease_us(bool others_wait, std::int64_t left_us) {
   if (!others_wait) return 5 * kMinuteUs;
   return left_us > 10 * kMinuteUs ? 2 * kSecondUs : kMinuteUs;
@@ -27,16 +29,25 @@ std::optional<Stall> find_stall(const store::Partition& partition, const CursorS
   const std::int64_t left_us = cursor.lease_expires.value_or(now_us) - now_us;
   const std::int64_t messages = cursor.backlog(partition);
   const auto stall = [&](StallCause cause, std::uint32_t count) {
-    return Stall{cause, 1,       "",      static_cast<std::uint64_t>(messages),
-                 count, held_us, left_us, attempts.last_error.value_or("")};
+    return Stall{.cause = cause,
+                 .partitions = 1,
+                 .partition = "",
+                 .messages = static_cast<std::uint64_t>(messages),
+                 .attempts = count,
+                 .held_us = held_us,
+                 .left_us = left_us,
+                 .error = attempts.last_error.value_or("")};
   };
+
   if (row.held()) return stall(StallCause::hold, attempts.failures);
   if (attempts.expired_leases >= kStallAttemptsMin)
     return stall(StallCause::expired_leases, attempts.expired_leases);
   if (cursor.lease_expires && held_us >= tolerated_lease_us(messages > cursor.processing(), left_us))
     return stall(StallCause::held_lease, 0);
-  if (attempts.failures >= (row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin))
-    return stall(StallCause::failures, attempts.failures);
+
+  // A single failure is a stall too if its retry is more than a minute away.
+  const std::uint32_t failures_min = row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin;
+  if (attempts.failures >= failures_min) return stall(StallCause::failures, attempts.failures);
   return std::nullopt;
 }
 

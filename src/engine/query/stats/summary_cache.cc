@@ -12,7 +12,8 @@
 namespace queen::query {
 
 struct SummaryCache::Queue {
-  // A shorter interval would turn single batches into large rates.
+  // Rates are measured over at least this time. Over a shorter one, a single batch would show as a large
+  // rate.
   static constexpr std::int64_t kRateIntervalUsMin = 2 * kSecondUs;
 
   struct Totals {
@@ -29,7 +30,8 @@ struct SummaryCache::Queue {
 
   bool overdue(std::int64_t now_us) const { return !counts || now_us - counted_mono_us > kAgeUsMax; }
 
-  // Age divided by cost, so that a large queue does not keep the small ones stale.
+  // Queues are counted in descending order of priority. It is the age of the counts divided by the number of
+  // partitions, so that counting one large queue does not keep many small ones stale.
   double priority(std::int64_t now_us) const {
     if (overdue(now_us)) return std::numeric_limits<double>::infinity();
     return static_cast<double>(now_us - counted_mono_us) / static_cast<double>(counts->partitions + 1);
@@ -40,9 +42,10 @@ struct SummaryCache::Queue {
     pass.reset();
     counts = std::move(result);
     counted_mono_us = now_us;
+
     if (!rates_since) rates_since = totals;
     if (now_us - rates_since->mono_us < kRateIntervalUsMin) return;
-    // `consumed` falls when a group or a partition is deleted.
+    // A negative change counts as 0. `consumed` falls when a group or a partition is deleted.
     const auto per_second = [&](std::int64_t change) {
       return static_cast<double>(std::max<std::int64_t>(change, 0)) * kSecondUs /
              static_cast<double>(now_us - rates_since->mono_us);
@@ -65,20 +68,24 @@ std::vector<QueueSummaryView> SummaryCache::read(const std::string& tenant,
                                                  const std::optional<std::string>& queue) {
   std::vector<QueueSummaryView> views = list(tenant, queue);
   if (views.empty()) return views;
+
   const std::shared_ptr<Tenant> cached = find_tenant(tenant);
   const MutexLock lock(cached->mutex);
   if (!queue) {
+    // `views` lists all of the tenant's queues, so any other cached queue has been deleted.
     std::map<std::string, Queue> existing;
     for (const QueueSummaryView& view : views) existing.insert(cached->queues.extract(view.name));
     cached->queues = std::move(existing);
   }
+
   std::vector<Queue*> queues;
   for (const QueueSummaryView& view : views) {
     Queue& entry = cached->queues[view.name];
     if (entry.name.empty() || entry.created_at != view.row.created_at)
-      entry = {view.name, view.row.created_at};
+      entry = {.name = view.name, .created_at = view.row.created_at};
     queues.push_back(&entry);
   }
+
   count(*cached, queues);
   for (std::size_t i = 0; i < views.size(); ++i) {
     views[i].counts = queues[i]->counts;
@@ -97,6 +104,7 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
              QueueSummaryView& view = views.emplace_back();
              view.name = std::move(name.queue);
              view.row = std::move(row);
+
              const store::QueueCounters counters = counters_of(rows, tenant, view.name);
              if (const auto& paused = view.row.pauses.partitions; !paused.empty())
                view.paused_partition.emplace(rows.partition_name(paused.front().pid));
@@ -104,6 +112,7 @@ std::vector<QueueSummaryView> SummaryCache::list(const std::string& tenant,
                view.topic_partitions = topic->partitions;
                view.keyed = topic->keyed;
              }
+
              view.dead_letters = counters.dead_letters;
              view.retained_bytes = counters.retained_bytes;
              view.dropped = counters.dropped;
@@ -129,9 +138,11 @@ std::shared_ptr<SummaryCache::Tenant> SummaryCache::find_tenant(const std::strin
 }
 
 void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) REQUIRES(tenant.mutex) {
+  // A tenant earns time for counting while it is not being counted, up to kCallUsMax.
   const std::int64_t start_us = clock_.mono_us();
   const std::int64_t earned_us = (start_us - tenant.credited_mono_us) / kIdleUsPerCountingUs;
   const std::int64_t credit_us = std::min(kCallUsMax, tenant.credit_us + earned_us);
+
   std::ranges::stable_sort(queues, std::greater<>(),
                            [&](const Queue* one) { return one->priority(start_us); });
   std::int64_t now_us = start_us;
@@ -146,6 +157,7 @@ void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) REQUIRES(te
       if (result) queue->finish_pass(*std::move(result), now_us);
     }
   }
+
   tenant.credit_us = std::max<std::int64_t>(0, credit_us - (now_us - start_us));
   tenant.credited_mono_us = now_us;
 }

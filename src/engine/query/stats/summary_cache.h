@@ -11,17 +11,19 @@
 
 namespace queen::query {
 
-// Counting visits every partition, so a tenant with a million cannot be counted on each call. A call counts
-// for a limited time, beginning with the queues whose counts are oldest for their size, and returns earlier
-// counts for the others. Nothing runs between calls. Thread-safe; calls for one tenant wait for each other.
+// Counting visits every partition, so a tenant with a million partitions cannot be counted on each call. A
+// call counts for a limited time, beginning with the queues whose counts are oldest for their size, and
+// returns earlier counts for the others. Nothing runs between calls. Thread-safe; calls for one tenant wait
+// for each other.
 class SummaryCache {
  public:
-  static constexpr std::int64_t kCallUsMax = 100 * kMsUs;   // of counting in one call, plus one batch
-  static constexpr std::int64_t kIdleUsPerCountingUs = 50;  // so a tenant uses 2% of one thread
+  static constexpr std::int64_t kCallUsMax = 100 * kMsUs;  // of counting in one call, plus one batch
+  // A tenant earns 1 µs of counting for this many idle µs, so it uses about 2% of one thread.
+  static constexpr std::int64_t kIdleUsPerCountingUs = 50;
   // A queue with older counts, or none, is counted even if the tenant has used its share.
   static constexpr std::int64_t kAgeUsMax = 3 * kMinuteUs;
 
-  // The references must outlive it.
+  // The arguments must outlive this object.
   SummaryCache(const store::SharedStore& store, qlog::QueueLogs& logs, Clock& clock)
       : store_(store), clock_(clock), reader_(store, logs) {}
 
@@ -41,7 +43,8 @@ class SummaryCache {
   Clock& clock_;
   const Reader reader_;
   Mutex mutex_;
-  // Those that have queues and were read within kAgeUsMax. Shared with the calls in progress.
+  // The tenants that have queues and were read within kAgeUsMax. A call in progress shares ownership of its
+  // tenant, because another call may remove the tenant from this map.
   std::map<std::string, std::shared_ptr<Tenant>> tenants_ GUARDED_BY(mutex_);
 };
 
