@@ -7,7 +7,7 @@
 //
 // The rule. One call of Planner::plan() is a cycle: it plans a batch of commands into one entry. Each effect
 // is executed as soon as it is emitted, on an overlay, which keeps the changed rows in front of the store.
-// Every read of the planner goes through the overlay:
+// The planner reads rows through the overlay:
 //
 //   overlay   rows of entry 9   being planned; a savepoint marks where the current command began
 //             rows of entry 8   proposed; applied(8) drops these rows, because the store then has them

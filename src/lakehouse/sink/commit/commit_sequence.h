@@ -12,7 +12,8 @@
 //   6. checkpoint      bucket  optional; saves the next owner from rereading the log
 //
 // The rule is that nothing of a window is uploaded before its intent is stored, and that a stored intent is
-// carried out before any other window begins.
+// carried out before any other window begins. A maintenance window, which adds no records, differs: its files
+// are uploaded first, and its intent refers to them (see commit_maintenance()).
 //
 // Crashes. Before step 1 the bucket has nothing of the window, and the next owner may choose any bounds.
 // After step 5 it begins at the pointer's end, and drops older records that it rereads. In between, it finds

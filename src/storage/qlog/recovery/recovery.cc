@@ -33,8 +33,8 @@
 // synced entries above the checkpoint (Options::may_cut_synced): it gets them back from the other replicas,
 // and until then its vote is qualified (replica/raft/consensus/doubt.h).
 //
-// Old sealed files are not read at boot. Damage in them is found by the checksums when they are read or
-// scrubbed, and is reported then; it never causes a cut.
+// If the checkpoint covers a sealed file and its index is valid, a boot reads only the file's header. Damage
+// to its records is found by the checksums when they are read or scrubbed; it never causes a cut.
 //
 // One case cannot be decided. Nothing on disk proves that the last groups were synced, so damage to them
 // looks like a torn write and is cut like one. For that reason every cut is logged and copied to
