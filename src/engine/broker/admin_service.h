@@ -30,7 +30,7 @@ class AdminService {
  public:
   virtual ~AdminService() = default;
 
-  // These may scan every partition of a tenant: use them through post().
+  // The following statistics and listings may scan every partition of a tenant, so use them through post().
   virtual query::QueuesResponse queues(const std::string& tenant, query::QueueDetail detail) = 0;
   virtual query::Resources& resources() = 0;
   virtual query::Groups& groups() = 0;
@@ -38,17 +38,20 @@ class AdminService {
   virtual const query::DeadLetters& dead_letters() const = 0;
   virtual const query::Traces& traces() const = 0;
 
-  // Returns what pops by namespace or task have lately failed to read on this node, ordered by queue.
+  // Returns the recent read failures on this node of pops that select their queues by namespace or task,
+  // ordered by queue.
   virtual std::vector<query::ReadFailure> read_failures(const std::string& tenant) const = 0;
 
   virtual const Metrics& metrics() const = 0;
   virtual Health health() = 0;  // include broker/health.h to call it
   // The tenants' memory accounts, for modules that report them or that keep state for a tenant.
   virtual HeldMemory& held_memory() = 0;
-  // jobs() runs the background work of other modules. Jobs that scan the store belong on scan_lane().
+  // jobs() runs the background work of other modules. Jobs that scan the store must run on the executor that
+  // scan_lane() returns.
   virtual Jobs& jobs() = 0;
   virtual Executor& scan_lane() = 0;
-  virtual SnapshotSource* snapshots() { return nullptr; }  // for backups; null if it has no data directory
+  // Creates snapshots for backups. Null if the broker has no data directory.
+  virtual SnapshotSource* snapshots() { return nullptr; }
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;

@@ -22,7 +22,7 @@ namespace queen::broker {
 class ClusterService;
 struct Settings;
 
-// Thread-safe.
+// A running replica of one Raft group. Thread-safe.
 class Broker {
  public:
   virtual ~Broker() = default;
@@ -34,7 +34,7 @@ class Broker {
                                               Random& random, const Logger& log,
                                               const std::function<void(double)>& progress);
 
-  // Valid as long as the broker.
+  // The services that these methods return are valid as long as the broker.
   virtual WriteService& writes() = 0;
   virtual QueryService& queries() = 0;
   virtual AdminService& admin() = 0;

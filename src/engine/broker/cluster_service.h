@@ -26,15 +26,15 @@ class ClusterService {
  public:
   virtual ~ClusterService() = default;
 
-  // Status, membership changes and leadership transfer.
+  // Returns the Raft group's interface for status, membership changes and leadership transfer.
   virtual replica::Cluster& replication() = 0;
 
   // Sends a request to another node, at most once. Errors: retry (it was not delivered, or the node does not
   // serve it yet), timeout (it may have been handled).
   virtual Task<RequestResult<Bytes>> call(NodeId to, PeerService service, Bytes request,
                                           std::int64_t deadline_mono_us) = 0;
-  // Runs on a transport thread and must not block. `request` is valid until it returns; `respond` may be
-  // called later, on any thread, until the broker is destroyed.
+  // Serves a request from another node. Runs on a transport thread and must not block. `request` is valid
+  // until it returns; `respond` may be called later, on any thread, until the broker is destroyed.
   using Handler = std::function<void(NodeId from, BytesView request, UniqueFunction<void(Bytes)> respond)>;
   // Sets the handler of a service, or removes it if `handler` is empty. Waits for running calls of the
   // previous handler.

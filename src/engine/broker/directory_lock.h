@@ -15,8 +15,8 @@ inline constexpr std::string_view kRestoreStagingName = "restore.unfinished";
 // Checks that `directory` has no kRestoreStagingName in it. Errors: corrupt (it has), unavailable.
 Status check_no_unfinished_restore(disk::Disk& disk, const std::string& directory);
 
-// Creates the directory durably if it does not exist, and locks it. Errors: invalid. It is never corrupt,
-// which would show the operator the remedy for damage.
+// Creates the data directory durably if it does not exist, and locks it. Errors: invalid. The error is never
+// Errc::corrupt, which would show the operator the remedy for damage.
 Result<std::unique_ptr<disk::FileLock>> lock_directory(const std::string& directory, disk::Disk& disk);
 
 }  // namespace queen::broker

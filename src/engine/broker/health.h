@@ -14,17 +14,18 @@
 
 namespace queen::broker {
 
-// The bytes of a queue that are past retention but held for a sink. This is an estimate based on each
-// partition's average message size.
+// The bytes of a queue that are past retention but kept because a sink has not exported them yet. This is an
+// estimate based on each partition's average message size.
 struct RetentionHold {
   std::string tenant, queue, sink;
   std::uint64_t bytes = 0;
 };
 
-// The totals are since the process started.
+// The status of the log cleaner, which compacts Kafka topics. The totals are since the process started.
 struct CleanerStatus {
   std::uint64_t passes = 0, records_removed = 0, bytes_written = 0;
-  std::uint64_t partitions_due = 0;  // including those in a pass; 0 on a follower
+  // Partitions that are due for compaction, including those being compacted; 0 on a follower.
+  std::uint64_t partitions_due = 0;
 };
 
 struct Health {
@@ -35,16 +36,19 @@ struct Health {
   std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
   std::int64_t data_through_us = 0;  // on a cluster node, the log time of its last applied entry
   struct Claims {
-    std::uint64_t cold = 0;  // claims whose first message's append row had been evicted
+    // Leases whose first message's append row had been evicted from memory, and was read from disk.
+    std::uint64_t cold = 0;
     std::uint64_t from_memory = 0, from_log = 0;
   };
   Claims claims;
   std::uint64_t recent_message_bytes = 0;
   std::uint64_t erasures_running = 0;
-  std::uint64_t retention_rounds = 0;                         // rounds that started with no backlog
-  std::string stopped_cause;                                  // set once the replica accepts no more writes
+  // Retention scans of all partitions that started with no work left from an earlier scan.
+  std::uint64_t retention_rounds = 0;
+  std::string stopped_cause;  // why the replica accepts no more writes; empty while it does
   std::vector<std::pair<std::string, std::string>> warnings;  // (code, text)
-  std::int64_t clock_lead_us = 0;                             // log time minus wall time
+  // How far log time (the clock that stamps entries) is ahead of the wall clock.
+  std::int64_t clock_lead_us = 0;
   // A group's expired leases since startup.
   struct ExpiredLeases {
     std::string tenant, queue, group;
@@ -52,7 +56,8 @@ struct Health {
     std::uint64_t repeated = 0;  // leases whose first message had been in an expired lease before
   };
   std::vector<ExpiredLeases> expired_leases;
-  std::vector<RetentionHold> retention_holds;  // as of the last retention round
+  // The bytes that are past retention but kept for sinks, as of the last retention scan.
+  std::vector<RetentionHold> retention_holds;
   CleanerStatus cleaner;
   // An entry that could not be applied. `error_class` is `deterministic` (every node would fail) or `node`.
   struct ApplyFailure {
@@ -60,12 +65,13 @@ struct Health {
     std::string digest, error_class, error;
   };
   std::optional<ApplyFailure> apply_failure;
-  // An entry that was replaced by a skip marker.
+  // A log entry that was replaced by a marker without effects, as QUEEN_RAFT_APPLY_SKIP asked.
   struct SkippedEntry {
     std::uint64_t index = 0, term = 0;
   };
-  std::vector<SkippedEntry> skipped;                   // ascending
-  std::map<std::string, std::int64_t> stage_cpu_us{};  // see SharedThreads::cpu_us()
+  std::vector<SkippedEntry> skipped;  // the entries that apply has skipped, in ascending order
+  // The CPU time of each stage of the write pipeline, by name; see SharedThreads::cpu_us().
+  std::map<std::string, std::int64_t> stage_cpu_us{};
   std::vector<JobStatus> jobs;
   std::vector<qlog::DamagedFile> damaged;  // log files with corrupt records
 };

@@ -20,7 +20,7 @@ namespace queen::broker {
 struct ChangedEntry {
   std::string queue;
   std::optional<std::int64_t> since_us;
-  std::string after;  // opaque cursor, empty = from the start
+  std::string after;  // the opaque `next` token of the previous page; empty for the first page
   std::uint32_t limit = 1000;
 };
 struct ChangedPartition {
@@ -32,7 +32,7 @@ struct ChangedPartition {
   std::int64_t created_at = 0;
 };
 struct ChangedEntryResponse {
-  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION, BAD_CURSOR
+  std::string error;  // empty on success, otherwise UNKNOWN_TOPIC_OR_PARTITION or BAD_CURSOR
   std::vector<ChangedPartition> partitions;
   std::optional<std::string> next;
 };
@@ -41,29 +41,34 @@ struct ChangedResponse {
   std::vector<ChangedEntryResponse> entries;
 };
 
-// Thread-safe. Reads see what this node has applied. Results are in the order of the entries asked for.
+// Thread-safe. Reads see what this node has applied. A method that takes a list of `entries` returns its
+// results in the same order.
 class QueryService {
  public:
   virtual ~QueryService() = default;
 
   // read() returns decrypted messages by offset, and offsets() returns offsets by time, from the lake, the
-  // base and the log. Both read the disk on the calling thread, so call them through post(). After waiting
-  // for the lake they continue on the threads of post(). The arguments are borrowed until the task ends.
-  // Errors: internal (the log cannot be read); for read(), encryption_key_missing if all entries are of one
-  // queue; lake_unavailable or lake_range_lost, for read() only if every entry has that error.
+  // compacted part of a partition and the log. Both read the disk on the calling thread, so call them through
+  // post(). After waiting for the lake they continue on the threads of post(). The arguments are borrowed
+  // until the task ends. Errors: internal (the log cannot be read); for read(), encryption_key_missing if all
+  // entries are of one queue; lake_unavailable or lake_range_lost, for read() only if every entry has that
+  // error.
   virtual Task<RequestResult<query::FetchResults>> read(const std::string& tenant,
                                                         std::span<const query::FetchEntry> entries,
                                                         const query::FetchLimits& limits) = 0;
   virtual Task<RequestResult<std::vector<query::OffsetEntryResponse>>> offsets(
       const std::string& tenant, std::span<const query::OffsetEntry> entries) = 0;
-  // Like read() without limits, for callers that want only the log, such as the sink. It never waits.
+  // Returns decrypted messages by offset from the log alone, without the limits of read(), for callers such
+  // as the sink. It never waits for the lake.
   virtual RequestResult<query::FetchResults> fetch(const std::string& tenant,
                                                    std::span<const query::FetchEntry> entries) = 0;
-  // For attaching and configuring the lake. Null if the node cannot have one.
+  // Returns the access to messages that are only in the lake, through which a lake is attached and
+  // configured. Null if the node cannot have a lake.
   virtual query::History* history() { return nullptr; }
-  // Partitions that were written since a given time, a page per entry. Reads memory only.
+  // For each queue in `entries`, returns a page of the partitions that were written since the given time.
+  // Reads memory only.
   virtual ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
-  // KV rows, timers, streams, switches and quotas.
+  // Returns the reader for KV rows, timers, streams, feature switches and quotas.
   virtual const query::StateReads& state() const = 0;
 
   // Calls `wake` once, on any thread, after the next append to a partition of `entries` or the next change of

@@ -15,7 +15,8 @@ class ColdLake;
 struct ReplicaThreads {
   static constexpr std::size_t kReaders = 4, kAdminReaders = 2;
 
-  // A request passes from one executor of `stages` to the next (see SharedThreads).
+  // `stages` creates the executors that a request passes through one after the other, which may share threads
+  // (see SharedThreads). `executors` creates those for background work.
   ReplicaThreads(Executors& executors, Executors& stages)
       : writer(stages.thread("queen-writer")),
         syncer(stages.thread("queen-syncer")),
@@ -39,7 +40,8 @@ struct ReplicaThreads {
 // The replica owns everything referenced here, and stops the threads before it destroys any of its parts.
 struct ReplicaContext {
   const Settings& settings;
-  store::Store& writer_store;  // for the apply thread and checkpoints; all else uses `store`
+  // The writable store, for the apply thread and checkpoints. Everything else uses the read-only `store`.
+  store::Store& writer_store;
   store::CheckpointFile& checkpoint;
   qlog::QueueLogs& logs;
   ReplicaThreads& threads;
@@ -47,7 +49,7 @@ struct ReplicaContext {
   Clock& clock;
   Random& random;
   Logger log;
-  ColdLake* lake = nullptr;  // null only in tests of single parts
+  ColdLake* lake = nullptr;  // reads messages from the lake; null only in tests of single parts
   const store::SharedStore& store = writer_store;
 };
 

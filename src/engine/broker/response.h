@@ -10,8 +10,8 @@
 
 namespace queen::broker {
 
-// Runs exactly once, on a broker thread or, for a request that is rejected at once, on the caller's. It must
-// not block.
+// Receives the result of a request. Runs exactly once, on a broker thread or, for a request that is rejected
+// at once, on the caller's. It must not block.
 template <class T>
 using Callback = UniqueFunction<void(RequestResult<T>)>;
 

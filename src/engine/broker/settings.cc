@@ -63,7 +63,8 @@ void read_planner_settings(config::Reader& in, std::size_t groups, Settings& out
              "Maximum commands queued for planning. Further requests wait until their deadline; above twice "
              "this number they get 429.");
 
-  // The default is large enough to keep the planning pipeline full.
+  // The default admission budget is large enough for a full batch in every entry that may be in flight, and
+  // two more.
   out.admit_bytes_max = std::max<std::uint64_t>(128 << 20, (out.pipeline + 2) * out.batch_bytes_max);
   config::fit_budget(out.admit_bytes_max, out.memory.limit_bytes / 16 / groups);
   in.integer(out.admit_bytes_max, "QUEEN_RAFT_ADMIT_MAX_MB", {0, 1 << 20, kMiBAsBytes},

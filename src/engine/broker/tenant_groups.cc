@@ -38,7 +38,8 @@ struct GroupsFile {
 };
 BOOST_DESCRIBE_STRUCT(GroupsFile, (), (groups, replicas, pins))
 
-// Encoding the result again verifies the version and the checksum.
+// Parses groups.json, or returns nullopt if it is invalid. The version and the checksum are verified by
+// encoding the result again and comparing the texts.
 std::optional<TenantGroups> decode_groups(std::string_view text) {
   const auto file = wire::from_json<GroupsFile>(text, "groups.json");
   if (!file || file->groups == 0 || file->groups > TenantGroups::kGroupsMax) return std::nullopt;
@@ -59,8 +60,9 @@ Error other_group_count(const std::string& directory, std::size_t found, std::si
                       directory, found, wanted)};
 }
 
-// The error for any change of the assignment if placement is or was on. With placement no node has all
-// groups, so none could check that a tenant which would move has no data.
+// Returns the error for any change to the assignment of tenants to Raft groups if the groups are or were
+// placed on subsets of the nodes. No node then has all groups, so none could check that a tenant which would
+// move has no data.
 Error other_placement(const std::string& directory, const TenantGroups& found) {
   std::string pins;
   for (const auto& [tenant, group] : found.pins())
@@ -73,7 +75,7 @@ Error other_placement(const std::string& directory, const TenantGroups& found) {
           directory, found.replicas(), found.count() - (found.placed() ? 1 : 0), pins)};
 }
 
-// Returns the directories of groups that every node has.
+// Returns the directories for Raft groups that must exist on every node.
 std::vector<std::string> fixed_directories(const std::string& directory, const TenantGroups& groups) {
   if (groups.placed()) return {directory + "/groups"};
   std::vector<std::string> out;
@@ -82,7 +84,8 @@ std::vector<std::string> fixed_directories(const std::string& directory, const T
   return out;
 }
 
-// Without groups.json, the other groups can only be the empty directories of an interrupted first start.
+// For a data directory without groups.json, checks that no Raft group under groups/ has data. Only the empty
+// directories of an interrupted first start may be there.
 Status check_no_other_groups(disk::Disk& disk, const std::string& directory) {
   const auto listed = disk.list(directory + "/groups");
   if (!listed) return listed.error().code == Errc::not_found ? Status{} : listed.error();
@@ -96,8 +99,8 @@ Status check_no_other_groups(disk::Disk& disk, const std::string& directory) {
   return {};
 }
 
-// The directories of the groups are created before groups.json, so that a missing directory can later only
-// mean that it was lost.
+// Prepares a new data directory for several Raft groups. Their directories are created before groups.json, so
+// that a missing directory can later only mean that it was lost.
 Status create_groups(disk::Disk& disk, const std::string& directory, const TenantGroups& groups) {
   for (const char* name : {"/qlog", "/raft"}) {
     const auto used = disk.exists(directory + name);

@@ -18,31 +18,33 @@ namespace queen::broker {
 
 struct PopPart {
   machine::PopClaim claim;
-  std::span<const query::Message> messages;  // in PopResponse::read
-  bool over_budget = false;                  // has no messages, because they do not fit the response budget
+  std::span<const query::Message> messages;  // points into PopResponse::read
+  bool over_budget = false;  // `messages` is empty, because they do not fit the memory budget for responses.
   // Why the messages could not be decrypted (see Messages::key_error), or why the lake could not be read.
   std::optional<RequestError> key_error{};
 };
 struct PopResponse {
   std::vector<PopPart> parts;
-  std::shared_ptr<const query::Messages> read;  // shared, so that the parts of a copy stay valid
+  // Owns the messages of all `parts`. It is shared, so that a copy of the response stays valid.
+  std::shared_ptr<const query::Messages> read;
   bool conflation = false, conflation_conflict = false;
   std::uint32_t batch = 0, partitions_max = 0;
-  ResponseBudget::Charge charge;  // keep it until the client has received the messages
+  // Counts the response against the memory budget. Keep it until the client has received the messages.
+  ResponseBudget::Charge charge;
 };
 
 // Who sent a pop. A field is empty if it is not known. The views are borrowed until the pop ends.
 struct ConsumerView {
-  std::string name{};                     // chosen by the client
-  std::string_view address{}, subject{};  // its IP address, and the subject of its token
+  std::string name{};                     // the name that the client gave itself
+  std::string_view address{}, subject{};  // the client's IP address, and the subject of its token
 };
 
 struct PopClient {
-  // A stop request ends the pop without parts, possibly inside request_stop(), and releases what it has
+  // A stop request ends the pop without messages, possibly inside request_stop(), and releases what it has
   // leased.
   std::stop_token cancelled;
-  // Runs work on the thread that will send the response. The pop continues there once it has claimed, and
-  // leaves it only to wait. If this is empty, a reader thread is used.
+  // Runs work on the thread that will send the response. The pop continues there once it has leased messages,
+  // and leaves that thread only to wait. If this is empty, a reader thread is used.
   std::function<void(UniqueFunction<void()>)> post{};
   ConsumerView consumer{};
 };
@@ -55,7 +57,8 @@ struct PushItemResponse {
 };
 struct PushResponse {
   using Batch = SmallVector<PushItemResponse, machine::kInlineBatchItems>;
-  SmallVector<Batch, 1> batches;  // aligned with the command's batches and items
+  // The result of each pushed item, in the order of the command's batches and items.
+  SmallVector<Batch, 1> batches;
 };
 
 // A request to delete a group's cursors on one queue, or on all queues of the tenant.
@@ -66,7 +69,7 @@ struct GroupDeletion {
 };
 struct GroupDeleted {
   std::uint64_t cursors = 0;
-  std::vector<std::string> queues;  // where the group had a cursor or a registration
+  std::vector<std::string> queues;  // the queues on which the group had a cursor or a registration
 };
 
 // Thread-safe; no call blocks. A successful response means that the change is durable and visible to reads on
@@ -85,15 +88,16 @@ class WriteService {
   virtual Task<RequestResult<PushResponse>> push(machine::Command command) = 0;
 
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
-  // response without parts means that there were none. A lease ends before a message that cannot be read
-  // or does not fit the response budget.
+  // response with empty `parts` means that there were none. A lease ends before a message that cannot be read
+  // or does not fit the memory budget for responses.
   virtual Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait,
                                                std::int64_t deadline_mono_us, PopClient client) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.
   virtual void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                        const PopResponse& response) = 0;
 
-  // Deletes a group's cursors in steps, as submit() does. Messages and dead letters remain.
+  // Deletes a consumer group's cursors, in several log entries: after an error, repeating the request
+  // continues it. Messages and dead letters remain.
   virtual Task<RequestResult<GroupDeleted>> delete_group(std::string tenant, GroupDeletion deletion) = 0;
 
   // The settings that callers need to prepare a command.

@@ -25,7 +25,9 @@ namespace {
 using store::Keyspace;
 
 constexpr std::uint64_t kBootBytesMin = 8ULL << 20;
-constexpr unsigned kLoadThreadsMax = 8;  // rows are added by one thread at a time, so more would only wait
+// The most threads that load the checkpoint. Only one thread at a time adds rows to the store, so more would
+// only wait.
+constexpr unsigned kLoadThreadsMax = 8;
 
 Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
@@ -55,8 +57,8 @@ void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger 
             {"reason", "fsync and file locks may be unreliable there; use a local file system"}});
 }
 
-// Checks that `directory` does not belong to the cluster replicator. Errors: invalid (it belongs to a cluster
-// member), unavailable.
+// Checks that a single node is not started on the data directory of a cluster member. Errors: invalid
+// (`directory` has Raft state), unavailable.
 Status check_owner(const std::string& directory, disk::Disk& disk) {
   const auto state = disk.exists(directory + "/raft/state.json");
   if (!state) return state.error();
@@ -80,8 +82,8 @@ Error tenant_cannot_move(const Settings& settings, const std::string& tenant) {
 Status check_moved_tenants(const Settings& settings, const store::View& store, qlog::QueueLogs& logs) {
   for (const std::string& tenant : settings.moved_tenants)
     if (machine::tenant_has_rows(store, tenant)) return tenant_cannot_move(settings, tenant);
-  // Only a cluster node has unapplied entries at this point. An effect that creates a tenant's row contains
-  // the tenant's id, so it is enough to search the bytes of each entry.
+  // Only a cluster node has unapplied log entries at this point. An entry that creates a row for a tenant
+  // contains the tenant's id, so it is enough to search the bytes of each entry for that id.
   if (!settings.raft || settings.moved_tenants.empty()) return {};
   return logs.replay([&settings](const qlog::RecoveredEntry& recovered) -> Status {
     for (const std::string& tenant : settings.moved_tenants)
@@ -208,8 +210,8 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
 
   const store::RowVersionCheck versions(settings.directory + "/store/data.mdb");
   ThreadPool threads("queen-load", std::clamp(std::thread::hardware_concurrency(), 1U, kLoadThreadsMax));
-  // Load without the pool if the executors are injected, as in the simulator. Everything may then run on this
-  // one thread, which must not block on others.
+  // Load the checkpoint without the thread pool if the caller supplies the executors, as the simulator does.
+  // Everything may then run on this one thread, which must not block on others.
   Pool* const pool = settings.executors == nullptr ? &threads : nullptr;
   if (auto loaded = opened.checkpoint->load(*opened.store, versions, pool); !loaded) return loaded;
   if (settings.store_verify) {
@@ -223,8 +225,8 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   return {};
 }
 
-// Puts the layout of the logs into the store, and so into the next checkpoint. The files that record the
-// layout have no checksum, so later boots check them against this row.
+// Records the logs' layout (the numbers of shards and lanes) in a row of the store, and so in the next
+// checkpoint. The files that record the layout have no checksum, so later boots check them against this row.
 void record_layout(OpenedStorage& opened) {
   if (opened.durable.layout) return;
   const auto& layout = opened.logs->layout();
@@ -268,7 +270,8 @@ Status open_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   }
   opened.durable.store_missing = !*existed || opened.checkpoint->fresh();
 
-  // In a cluster the leader raises the version, once every node has been upgraded.
+  // A single node raises the data version at once. In a cluster the leader raises it, once every node has
+  // been upgraded.
   return settings.raft ? check_version(*opened.store) : upgrade_version(*opened.store);
 }
 
@@ -281,8 +284,9 @@ Result<replica::SavedState> claim_for_raft(const replica::RaftDirectory& directo
   return replica::claim_directory(directory, has_data ? replica::HasData::yes : replica::HasData::no, random);
 }
 
-// Opens the logs with `open`, and replaces the entries that QUEEN_RAFT_APPLY_SKIP names with skip markers.
-// After each rewrite the logs are opened again, because the results of their recovery are out of date.
+// Opens the logs with `open`, and replaces the entries that QUEEN_RAFT_APPLY_SKIP names with skip markers,
+// which have no effect. After each rewrite the logs are opened again, because the results of their recovery
+// are out of date.
 Status open_and_skip(const replica::RaftDirectory& directory, OpenedStorage& opened,
                      const std::function<Status()>& open) {
   for (;;) {

@@ -53,8 +53,8 @@ struct OpenedStorage {
   std::unique_ptr<qlog::QueueLogs> logs;
   qlog::DurableState durable;
   EntryIndex last;  // the last entry in the log
-  // Set on a cluster node. There `store` is still as of the checkpoint, because only Raft can tell which of
-  // the later entries are committed.
+  // The recovered Raft state; set only on a cluster node. On such a node `store` is still as of the
+  // checkpoint, because only Raft can tell which of the later entries are committed.
   std::optional<replica::RecoveredRaft> raft = std::nullopt;
 };
 
@@ -77,7 +77,8 @@ Result<OpenedStorage> open_store_only(const Settings& settings, disk::Disk& disk
 // Returns the options of the logs in the directory of `settings`.
 qlog::Options log_options(const Settings& settings, Clock& clock);
 
-// Runs the steps at the top of this file. `progress` may be empty. `random` is needed only on a cluster node.
+// Locks the data directory, loads the checkpoint, recovers the logs and, on a single node, replays them.
+// `progress` may be empty. `random` is needed only on a cluster node.
 Result<OpenedStorage> open_directory(const Settings& settings, disk::Disk& disk, qlog::ParallelRunner& runner,
                                      Clock& clock, const std::function<void(double)>& progress, Logger log,
                                      Random* random = nullptr);

@@ -5,7 +5,8 @@
 namespace queen::broker {
 namespace {
 
-// Times are added to clock readings, so they must be far from overflow.
+// The largest time that a message between nodes may carry. Such times are added to clock readings, so they
+// must be far from overflow.
 constexpr std::int64_t kMessageTimeMaxUs = INT64_MAX / 4;
 
 struct BrokerMessageFormat {
@@ -32,7 +33,7 @@ struct BrokerMessageFormat {
     service = PeerService{in.template next<std::uint8_t>()};
   }
 
-  // The list extends to the end of the message.
+  // The list of sequence numbers is encoded without a length, and extends to the end of the message.
   static void write(auto& out, const std::vector<std::uint64_t>& sequences) {
     for (const std::uint64_t sequence : sequences) out(sequence);
   }

@@ -10,23 +10,25 @@
 
 namespace queen::broker {
 
-// To the leader: plan this command, in origin.term only.
+// Asks the leader to run a command that another node (the origin) has received. The leader may do so only in
+// the term origin.term.
 struct ForwardedCommand {
   machine::Origin origin;
-  std::uint64_t oldest = 0;  // the origin no longer waits for lower sequences
+  // The sending node no longer waits for its commands with sequence numbers below this one.
+  std::uint64_t oldest = 0;
   std::int64_t timeout_us = 0;
   BytesView command;  // from encode_command()
 };
 BOOST_DESCRIBE_STRUCT(ForwardedCommand, (), (origin, oldest, timeout_us, command))
-// To the leader: the origin has had no response to these attempts for a while, and asks whether they were
-// lost.
+// Asks the leader whether the forwarded commands with these sequence numbers were lost. A node sends it when
+// it has had no response to them for a while.
 struct ForwardQuery {
   std::uint64_t session = 0, term = 0;
   std::vector<std::uint64_t> sequences;
 };
 BOOST_DESCRIBE_STRUCT(ForwardQuery, (), (session, term, sequences))
-// To the origin: the outcome of a command that had no effects. The origin may respond with it once it has
-// applied the entry `index`.
+// The leader's response to a forwarded command that changed nothing. The node that forwarded the command may
+// give the outcome to its client once it has applied the entry `index`.
 struct ForwardOutcome {
   std::uint64_t session = 0, sequence = 0;
   EntryIndex index;
@@ -34,14 +36,14 @@ struct ForwardOutcome {
   BytesView outcome;  // from encode_outcome()
 };
 BOOST_DESCRIBE_STRUCT(ForwardOutcome, (), (session, sequence, index, log_time_us, outcome))
-// To the origin: this attempt had no effect and never will.
+// The leader's response to a forwarded command that has failed: this attempt had no effect and never will.
 struct ForwardError {
   std::uint64_t session = 0, sequence = 0;
   RequestError error;
 };
 BOOST_DESCRIBE_STRUCT(ForwardError, (), (session, sequence, error))
 
-// See ClusterService::call().
+// A request to a service of another node; see ClusterService::call().
 struct CallRequest {
   std::uint64_t id = 0;
   PeerService service = PeerService::node_status;
@@ -55,7 +57,8 @@ struct CallResponse {
 };
 BOOST_DESCRIBE_STRUCT(CallResponse, (), (id, served, body))
 
-// The index of the alternative is sent, so add new ones at the end. The views are borrowed.
+// Any message between two brokers. The index of the alternative is sent, so add new ones at the end. The
+// views in a message are borrowed.
 using BrokerMessage =
     std::variant<ForwardedCommand, ForwardQuery, ForwardOutcome, ForwardError, CallRequest, CallResponse>;
 

@@ -73,7 +73,8 @@ void ClusterReplica::describe(Health& health) const {
                               ? status.leader.value != 0
                               : status.quorum_age_us && *status.quorum_age_us <= settings.ready_quorum_us;
 
-  // A restarted node begins at its checkpoint, and must first regain what it had applied before.
+  // A restarted node begins at its checkpoint, so it is not ready until it has applied up to the first commit
+  // index that a leader reports to it.
   if (ready_at_ == 0) ready_at_ = status.leader_committed.value;
   const bool restarting = ready_at_ == 0 || health.applied < ready_at_;
   const bool taking_over = status.leader == status.self && status.role != replica::Role::leader;

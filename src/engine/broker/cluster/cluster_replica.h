@@ -19,7 +19,8 @@ class ClusterReplica final : public ClusterService {
   ClusterReplica(const ReplicaContext& context, Sequencer& sequencer, Checkpointer& checkpointer,
                  const DiskLimit& disk_limit, std::function<void(Pending)> admit_here);
 
-  // The arguments must stay valid until the factory has been called.
+  // Returns the factory that creates this replica's Raft replicator. The arguments must stay valid until the
+  // factory has been called.
   replica::Factory replicator_factory(const replica::RecoveredRaft& recovered, Executors& executors,
                                       Executors& stages);
   CommandRouter& router() { return router_; }
@@ -33,7 +34,8 @@ class ClusterReplica final : public ClusterService {
   Task<RequestResult<Bytes>> call(NodeId to, PeerService service, Bytes request,
                                   std::int64_t deadline_mono_us) override {
     co_return co_await completion<RequestResult<Bytes>>([&](auto done) {
-      const Bytes body = std::move(request);  // not kept while the call waits
+      // Moved into a local, so that the request is freed while the call waits for its response.
+      const Bytes body = std::move(request);
       calls_.call(to, {0, service, body}, deadline_mono_us, std::move(done));
     });
   }
@@ -50,7 +52,8 @@ class ClusterReplica final : public ClusterService {
   CommandRouter router_;
   CommandIntake intake_;
   PeerCalls calls_;
-  mutable std::atomic<std::uint64_t> ready_at_{0};  // the first commit index that a leader reported
+  // The first commit index that a leader reported. This node is not ready until it has applied that far.
+  mutable std::atomic<std::uint64_t> ready_at_{0};
 };
 
 }  // namespace queen::broker

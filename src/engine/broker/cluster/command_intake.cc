@@ -10,8 +10,9 @@
 namespace queen::broker {
 namespace {
 
-// Sets `by_broker` in a forwarded KV command. Below kKvWriterVersion nodes do not send that field, so it is
-// inferred from the namespaces that the command uses, as in release 0.2.
+// Sets `by_broker` (the broker itself is the writer, not a client) in a forwarded KV command. Below data
+// version kKvWriterVersion nodes do not send that field, so it is inferred from the namespaces that the
+// command uses, as in release 0.2.
 void infer_kv_writer(machine::Command& command, const store::SharedStore& store) {
   auto* kv = std::get_if<machine::KvCommand>(&command.body);
   if (kv == nullptr || machine::detail::data_version(store.read()) >= machine::kKvWriterVersion) return;
@@ -27,7 +28,8 @@ void infer_kv_writer(machine::Command& command, const store::SharedStore& store)
 
 }  // namespace
 
-// Returns null unless this node leads in `term`.
+// Returns the record of the commands that one process (`session`) has forwarded in `term`, or null unless
+// this node leads in `term`.
 CommandIntake::Session* CommandIntake::session_of(std::uint64_t session, std::uint64_t term) {
   const auto leader = sequencer_.cluster()->leader();
   if (leader.id != context_.settings.raft->self || leader.term != term) return nullptr;
@@ -49,8 +51,8 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
   if (!accept(message)) return {};
   auto command = machine::decode_command(message.command);
   if (!command) {
-    // Respond with an error that is final. Without a response, the origin would send the command again until
-    // its deadline.
+    // Respond with an error that is final. Without a response, the node that forwarded the command would send
+    // it again until its deadline.
     respond(
         from, message.origin,
         RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});
@@ -69,7 +71,8 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
 
 void CommandIntake::respond(NodeId to, const machine::Origin& origin,
                             const RequestResult<machine::Outcome>& result) {
-  // If the command is or may be in an entry, the origin learns its outcome from the log.
+  // If the command is or may be in a log entry, send no response: the node that forwarded it learns its
+  // outcome from the log.
   const bool may_be_in_log = result ? result->recorded : result.error().code == ErrorCode::outcome_unknown;
   if (may_be_in_log) return;
 

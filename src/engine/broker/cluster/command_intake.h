@@ -11,26 +11,30 @@
 
 namespace queen::broker {
 
-// Thread-safe. An attempt or a query is ignored unless this node leads in the attempt's term. In any other
-// term this node cannot know whether the attempt was planned, and the origin learns that from the log.
+// Receives the commands that other nodes forward to the leader. A command, or a query about one, is ignored
+// unless this node leads in the term that it names. In any other term this node cannot know whether the
+// command was planned, and the sender learns that from the log. Thread-safe.
 class CommandIntake {
  public:
   // `admit` submits to this node's sequencer. The referenced objects must outlive the intake.
   CommandIntake(const ReplicaContext& context, Sequencer& sequencer, std::function<void(Pending)> admit)
       : context_(context), sequencer_(sequencer), admit_(std::move(admit)) {}
 
-  // Errors: invalid (the command is malformed).
+  // Submits a command that another node has forwarded. Errors: invalid (the command is malformed).
   Status on_command(NodeId from, const ForwardedCommand& message);
   void on_query(NodeId from, const ForwardQuery& query);
 
  private:
   enum class Attempt : std::uint8_t {
     may_commit,
-    no_effect,  // also an attempt that was queried before it arrived, and is refused if it still does
+    // The forwarded command changed nothing. This includes a command that its sender asked about before it
+    // arrived, which is refused if it still arrives.
+    no_effect,
   };
   struct Session {
     std::uint64_t oldest = 0;
-    std::map<std::uint64_t, Attempt> attempts;  // by sequence, from `oldest` on
+    // The state of each forwarded command by its sequence number, from `oldest` on.
+    std::map<std::uint64_t, Attempt> attempts;
   };
   Session* session_of(std::uint64_t session, std::uint64_t term) REQUIRES(mutex_);
   bool accept(const ForwardedCommand& message);
@@ -41,7 +45,8 @@ class CommandIntake {
   const std::function<void(Pending)> admit_;
   Mutex mutex_;
   std::uint64_t term_ GUARDED_BY(mutex_) = 0;
-  std::map<std::uint64_t, Session> sessions_ GUARDED_BY(mutex_);  // of that term
+  // The processes that have forwarded commands in `term_`, by their session id.
+  std::map<std::uint64_t, Session> sessions_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::broker

@@ -9,7 +9,8 @@ namespace queen::broker {
 namespace {
 
 constexpr std::int64_t kRouterTickUs = 20'000;
-constexpr std::int64_t kInternalDeadlineUs = 30'000'000;  // for commands that have none
+// The timeout for commands that have no deadline of their own.
+constexpr std::int64_t kInternalDeadlineUs = 30'000'000;
 constexpr std::int64_t kQueryAfterUs = 500'000;
 constexpr std::int64_t kDrainWithoutLeaderUs = 2'000'000;
 constexpr std::int64_t kRouterStopUs = 1'000'000;
@@ -57,8 +58,8 @@ void CommandRouter::submit(Pending pending) {
   attempt(sequence);
 }
 
-// Starts the next attempt of a waiting call, if there is a leader. Every attempt gets a new sequence number,
-// so that a late response to an earlier attempt is ignored.
+// Sends a waiting command to the leader, if there is one. Every attempt gets a new sequence number, so that a
+// late response to an earlier attempt is ignored.
 void CommandRouter::attempt(Sequence previous) {
   const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == context_.settings.raft->self;
@@ -95,8 +96,8 @@ void CommandRouter::attempt(Sequence previous) {
   forward(header, *call, leader.id);
 }
 
-// Returns whether the call's attempt can no longer commit: this node has applied an entry of a later term
-// without finding the attempt's outcome.
+// Returns whether a forwarded command can no longer commit: this node has applied an entry of a later term
+// without finding the command's outcome in the log.
 bool CommandRouter::superseded(const Call& call) const {
   return call.state == Call::State::forwarded && call.leader.term < applied_.term;
 }
@@ -116,15 +117,15 @@ void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit
 }
 
 void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
-  // Below kKafkaStorageVersion, leave out the record times. A leader of an older release would refuse the
-  // command because it does not know that field.
+  // Below data version kKafkaStorageVersion, leave the timestamps of the Kafka records out of a forwarded
+  // push. A leader of an older release would refuse the command because it does not know that field.
   if (machine::PushCommand* push = push_in(*call.command))
     for (machine::PushBatch& batch : push->batches)
       if (batch.times && machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
 
-  // Below kKvWriterVersion, `by_broker` is not sent either. It is cleared only during the encoding, because a
-  // later attempt may run on this node.
+  // Below data version kKvWriterVersion, the `by_broker` flag of a KV command is not sent to the leader. It
+  // is cleared only during the encoding, because a later attempt may run on this node.
   auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
   const bool hides_mark = kv != nullptr && kv->by_broker &&
                           machine::detail::data_version(context_.store.read()) < machine::kKvWriterVersion;
@@ -141,8 +142,8 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
   call.next_query_us = context_.clock.mono_us() + kQueryAfterUs;
 }
 
-// Ends the call with `error`, unless another attempt may succeed. That attempt waits for the next tick or a
-// new leader, because the same node would fail an immediate one too.
+// Fails the command with `error`, unless another attempt to submit it may succeed. That attempt waits for the
+// next tick() or a new leader, because the same node would fail an immediate one too.
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
   if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry) return finish(sequence, error);
   const MutexLock lock(mutex_);
@@ -257,8 +258,8 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
 
   const auto status = sequencer_.cluster()->status();
   using enum replica::Problem;
-  // These problems need the operator or a long time, so calls fail at once. Calls wait through the other
-  // problems, which can end at any moment, such as when another node starts.
+  // These problems need the operator or a long time, so commands that wait for a leader fail at once. They
+  // keep waiting through the other problems, which can end at any moment, such as when another node starts.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
       status.problem == other_cluster || status.problem == disk_full)
     return RequestError{ErrorCode::no_leader, status.problem_text};
@@ -270,7 +271,8 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
   return RequestError{ErrorCode::no_leader, "this node is stopping and knows no leader"};
 }
 
-// Fails every call if `all` is set, and otherwise those whose deadline has passed.
+// Fails every command in progress with the error `all` if that is set, and otherwise only the commands whose
+// deadline has passed.
 void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
   const std::int64_t now = context_.clock.mono_us();
   std::vector<std::pair<CallPtr, RequestError>> failed;
@@ -294,8 +296,8 @@ void CommandRouter::fail_calls(const std::optional<RequestError>& all) {
   for (auto& [call, error] : failed) call->done(std::move(error));
 }
 
-// Asks the leader about forwarded attempts that are overdue. The command or its response may have been lost
-// with a connection, and only the leader can tell whether the attempt may still commit.
+// Asks the leader about forwarded commands whose response is overdue. A command or its response may have been
+// lost with a connection, and only the leader can tell whether the command may still commit.
 void CommandRouter::query_leader() {
   const auto leader = sequencer_.cluster()->leader();
   const std::int64_t now = context_.clock.mono_us();
@@ -320,8 +322,8 @@ void CommandRouter::drain() {
   give_up_us_ = std::min(give_up_us_, context_.clock.mono_us() + kDrainWithoutLeaderUs);
 }
 
-// run_until() checks its condition after each task of the apply thread. While calls remain, tick() provides
-// such tasks.
+// Waits up to kRouterStopUs for the commands in progress. run_until() checks its condition only after a task
+// of the apply thread, and tick() keeps providing such tasks while commands remain.
 void CommandRouter::stop() {
   const std::int64_t until = context_.clock.mono_us() + kRouterStopUs;
   context_.threads.apply->run_until([this, until] {

@@ -44,8 +44,9 @@ class CommandRouter {
   // The referenced objects must outlive the router.
   CommandRouter(const ReplicaContext& context, Sequencer& sequencer);
 
-  // Like Sequencer::submit(), on any node. On success the command has been applied here. Further errors:
-  // no_leader (the command had no effect), timeout and outcome_unknown (it may have had one).
+  // Submits a command to the leader, on this node or another. On success the command has been applied on this
+  // node. Errors: those of Sequencer::submit(); no_leader (the command had no effect); timeout and
+  // outcome_unknown (it may have had one).
   void submit(Pending pending);
 
   // on_applied() and on_leadership() run on the apply thread; see Sequencer::Hooks.
@@ -57,7 +58,8 @@ class CommandRouter {
   Status on_outcome(const ForwardOutcome& message);
   void on_error(const ForwardError& message);
 
-  // Returns the leader's log time minus this node's wall time, or nullopt if this node leads.
+  // Returns the leader's log time (the clock that stamps entries) minus this node's wall time, or nullopt if
+  // this node leads.
   std::optional<std::int64_t> leader_clock_offset_us() const;
 
   // From now on, commands wait only briefly for a leader.
@@ -68,11 +70,11 @@ class CommandRouter {
  private:
   struct Call {
     enum class State : std::uint8_t {
-      waiting,    // no attempt can take effect
+      waiting,    // not submitted yet, or every attempt so far is known to have failed
       local,      // submitted to this node's sequencer
-      sending,    // being encoded and sent, without the lock
-      forwarded,  // sent to `leader`
-      decided,    // `outcome` is known, and waits for apply
+      sending,    // being encoded and sent to the leader, without the lock
+      forwarded,  // sent to `leader`, and its outcome is not known yet
+      decided,    // `outcome` has arrived, and is held until this node has applied as far as the leader had
     };
     State state = State::waiting;
     std::shared_ptr<machine::Command> command;
@@ -108,14 +110,15 @@ class CommandRouter {
   std::atomic<bool> leading_{false};
 
   mutable Mutex mutex_;
-  std::map<Sequence, CallPtr> calls_ GUARDED_BY(mutex_);  // by the sequence of the current attempt
+  // The commands in progress, by the sequence number of their current attempt.
+  std::map<Sequence, CallPtr> calls_ GUARDED_BY(mutex_);
   std::multimap<EntryIndex, Sequence> decided_ GUARDED_BY(mutex_);
   Sequence last_sequence_ GUARDED_BY(mutex_) = 0;
   struct {
     EntryIndex index;
     std::uint64_t term = 0;
   } applied_ GUARDED_BY(mutex_);
-  // From this monotonic time on, calls fail instead of waiting while there is no leader. drain() sets it.
+  // From this monotonic time on, commands fail instead of waiting while there is no leader. drain() sets it.
   std::int64_t give_up_us_ GUARDED_BY(mutex_) = INT64_MAX;
   bool tick_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };

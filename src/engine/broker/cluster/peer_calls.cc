@@ -55,7 +55,7 @@ bool PeerCalls::is_congested(NodeId to) {
 void PeerCalls::respond(NodeId to, const CallResponse& response) {
   Bytes message = encode_broker_message(response);
   MutexLock lock(mutex_);
-  if (!backlogs_.contains(to)) {  // otherwise this response queues behind the earlier ones
+  if (!backlogs_.contains(to)) {  // send at once, unless earlier responses to this node still wait
     lock.unlock();
     if (send_(to, message)) return;
     lock.lock();
@@ -69,7 +69,8 @@ void PeerCalls::respond(NodeId to, const CallResponse& response) {
   if (!std::exchange(resend_scheduled_, true)) timers_.post_after(kResendIntervalUs, [this] { resend(); });
 }
 
-// Only this function removes backlogs and responses, so its references stay valid while it sends unlocked.
+// Sends again the responses that the transport did not accept. Only this function removes anything from
+// `backlogs_`, so its references stay valid while it sends without the lock.
 void PeerCalls::resend() {
   const std::int64_t now_us = timers_.clock().mono_us();
   MutexLock lock(mutex_);

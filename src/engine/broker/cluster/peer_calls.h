@@ -11,7 +11,7 @@
 
 namespace queen::broker {
 
-// Thread-safe. See ClusterService::call() and serve().
+// Sends requests to other nodes and serves theirs, for ClusterService::call() and serve(). Thread-safe.
 class PeerCalls {
  public:
   using Send = std::function<bool(NodeId, BytesView)>;
@@ -56,7 +56,8 @@ class PeerCalls {
   std::map<std::uint64_t, Waiting> calls_ GUARDED_BY(mutex_);
   // Call ids start at a random number, so that a response to a call from before a restart matches no call.
   std::uint64_t last_id_ GUARDED_BY(mutex_);
-  std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);  // a backlog is removed when it is empty
+  // The unsent responses to each node. A node without any is removed.
+  std::map<NodeId, Backlog> backlogs_ GUARDED_BY(mutex_);
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false,
                          resend_scheduled_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
 };

@@ -18,7 +18,7 @@
 namespace queen::broker {
 namespace {
 
-// The `meta` rows of a checkpoint.
+// Collects the metadata rows of a checkpoint, such as its applied index and term, and ignores all other rows.
 class StoreSample {
  public:
   Status add(store::Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
@@ -61,8 +61,8 @@ Status remove_lock_file(const SnapshotHost& host, const std::string& directory) 
   return !removed && removed.error().code == Errc::not_found ? Status() : removed;
 }
 
-// Runs the recovery of a boot, which removes the entries above the checkpoint. A snapshot has no indexes,
-// so recovery verifies every record, and the indexes are built before the node restarts.
+// Runs boot recovery on the logs of a snapshot, which removes the entries after its checkpoint. A snapshot
+// has no index files, so recovery verifies every record, and the indexes are built before the node restarts.
 Status recover_snapshot_logs(const SnapshotHost& host, const std::string& directory,
                              const qlog::DurableState& durable) {
   const auto exists = host.disk.exists(directory);
@@ -139,8 +139,8 @@ class ReplicaSnapshotStorage final : public replica::SnapshotStorage {
 
   Status copy_store(const std::string& directory, StoreSample& sample) {
     const auto copy = open_snapshot_store(host(), directory);
-    // The new, empty copy could not be opened. That is not reported as Errc::corrupt, which would mean that
-    // this node's own data is damaged.
+    // A failure to open the new, empty checkpoint file of the snapshot is not reported as Errc::corrupt,
+    // which would mean that this node's own data is damaged.
     if (!copy && copy.error().code == Errc::corrupt) return Error{Errc::unavailable, copy.error().what};
     if (!copy) return copy.error();
     Status copied = context_.checkpoint.copy_to(**copy, std::bind_front(&StoreSample::add, &sample));

@@ -15,14 +15,15 @@ namespace queen::broker {
 std::unique_ptr<replica::SnapshotStorage> make_snapshot_storage(const ReplicaContext& context,
                                                                 Checkpointer& checkpointer);
 
-// The references are borrowed for one call.
+// What creating or verifying a snapshot needs from the node. The references are borrowed for one call.
 struct SnapshotHost {
   const Settings& settings;
   disk::Disk& disk;
   Clock& clock;
   Logger log;
 };
-// SnapshotStorage::verify() without a running replica.
+// Checks that `directory` holds an intact snapshot at the Raft index and term `position`. Needs no running
+// replica.
 Status verify_snapshot(const SnapshotHost& host, const std::string& directory,
                        replica::SnapshotStorage::Position position);
 

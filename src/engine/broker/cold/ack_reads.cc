@@ -14,10 +14,12 @@
 namespace queen::broker {
 namespace {
 
-// What this node's store says about the first message of a lookup.
+// What this node's store says about the first message of an offset range that the planner has asked to have
+// read from disk.
 struct LookupStart {
-  bool forgotten = false;  // it is below txns_start, so its transaction id is no longer kept
-  bool readable = false;   // it can be read from the log or the lake even without a lease
+  // The message is below the partition's txns_start, so deduplication no longer keeps its transaction id.
+  bool forgotten = false;
+  bool readable = false;  // the message can be read from the log or the lake even if no lease keeps it
 };
 
 LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRead& lookup) {
@@ -28,8 +30,9 @@ LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRea
           .readable = lookup.from >= store::first_readable(view, *partition)};
 }
 
-// A leader of release 0.2 never asks for copies of messages. It expects an ack to bring them whenever it
-// brings the ids of messages from the lake.
+// Returns whether the ack may create dead letters while the leader may be of release 0.2. Such a leader never
+// asks for copies of the messages. It expects an ack to bring them whenever it brings the ids of messages
+// from the lake.
 bool leader_may_expect_copies(const store::SharedStore& store, const machine::AckCommand& ack) {
   return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter) &&
          machine::detail::data_version(store.read()) < machine::kRequestedCopiesVersion;
@@ -110,8 +113,8 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
   const query::ColdLog log(context.logs, context.settings.bounds.reads);
   DeadLetterCopies copies(context, ack);
   for (const machine::ColdRead& lookup : std::exchange(lookups, {})) {
-    // A request for copies is served here even if this node still has the ids, because the leader may be
-    // ahead of this node and have forgotten them.
+    // If the planner asks for copies of messages for dead letters, they are read here even if this node still
+    // has their transaction ids, because the leader may be ahead of this node and have forgotten them.
     const LookupStart start = lookup_start(context.store, lookup);
     if (!start.forgotten && !lookup.wants_copies()) {
       lookups.push_back(lookup);
@@ -122,8 +125,8 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
     if (!in_log) return RequestError{ErrorCode::internal, in_log.error().what};
     if (lookup.wants_copies()) ack.cold.set_copied(lookup);
     if (!*in_log) {
-      // The messages were leased from the lake. If the queue is no longer read from the lake, tell the
-      // planner that no copies will come.
+      // The log lacks the messages, so they were leased from the lake. If the queue is no longer read from
+      // the lake, tell the planner that it will get no copies of them for dead letters.
       if (lookup.wants_copies() && !start.readable) ack.cold.set_history_start(lookup.pid, lookup.to + 1);
       lookups.push_back(lookup);
       continue;

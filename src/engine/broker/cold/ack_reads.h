@@ -18,13 +18,15 @@ class DeadLetterCopies {
   // The arguments must outlive this object.
   DeadLetterCopies(const ReplicaContext& context, machine::AckCommand& ack) : context_(context), ack_(ack) {}
 
-  // Selects the ack's items of this partition, for the following calls of offer().
+  // Selects the ack's items that belong to the partition `pid`, for the following calls of offer().
   void begin(Pid pid);
   std::size_t items_left() const { return wanted_.size(); }
 
-  enum class Source : std::uint8_t { log, lake };  // the lake has plaintext
-  // Call it with the partition's messages in offset order. If several items have the same transaction id, the
-  // k-th of them gets the k-th message with that id, as in the planner. Errors: encryption_key_missing.
+  // Where a message was read. Messages from the lake are always plaintext.
+  enum class Source : std::uint8_t { log, lake };
+  // Gives a copy of `message` to the ack's item with its transaction id, if there is one. Call it with the
+  // partition's messages in offset order. If several items have the same id, the k-th of them gets the k-th
+  // message with that id, as in the planner. Errors: encryption_key_missing.
   RequestResult<void> offer(const query::Message& message, Source source);
 
  private:
@@ -40,10 +42,10 @@ class DeadLetterCopies {
 RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_view tenant, bool encrypts,
                                     const query::Message& message);
 
-// Serves from the log the lookups of `ack` that ask for copies of messages, or for messages below txns_start,
-// which the log keeps only for a lease. The other lookups, and those that the log cannot serve, stay in
-// `lookups`, so the lake is asked only for what it alone has. Blocks on the disk. Errors: internal (the log
-// cannot be read), encryption_key_missing.
+// Reads from the log those offset ranges in `lookups` for which `ack` needs copies of the messages, or which
+// are past retention and kept only by a lease (below txns_start). The other ranges, and those that the log
+// lacks, stay in `lookups`, so the lake is asked only for what it alone has. Blocks on the disk. Errors:
+// internal (the log cannot be read), encryption_key_missing.
 RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups);
 

@@ -10,7 +10,8 @@ namespace {
 using machine::ColdData;
 using machine::ColdRead;
 
-// Adds consecutive messages as one append, except for those that `facts` has from an earlier round.
+// Records consecutive messages from the lake in `facts` as if they were one append, for the planner. Skips
+// the messages that `facts` has from an earlier read.
 void add_lake_appends(ColdData& facts, Pid pid, std::span<const query::Message> messages) {
   machine::ColdAppend* append = nullptr;
   for (const query::Message& message : messages) {
@@ -80,12 +81,12 @@ Task<RequestResult<void>> ColdLake::serve(machine::PopCommand& pop, const machin
     if (!chosen.empty()) lookups = std::move(chosen);
   }
 
-  // Drop the results of earlier rounds. The planner claimed nothing with them, and the command would
-  // otherwise grow with every round.
+  // Drop what was read for the earlier attempts of this pop. The planner leased nothing with it, and the
+  // command would otherwise grow with every attempt.
   pop.cold.appends.clear();
   std::erase_if(pop.cold.covered, [](const ColdData::Range& range) { return range.from <= range.to; });
-  // The remaining ranges mark unreadable partitions. Keep only the newest marks, since the planner continues
-  // after the last one.
+  // The ranges that remain in `covered` are empty, and each marks a partition that could not be read. Keep
+  // only the newest of them, since the planner continues after the last such partition.
   constexpr std::ptrdiff_t kUnreadableMax = 128;
   if (auto& marks = pop.cold.covered; std::ssize(marks) > kUnreadableMax)
     marks.erase(marks.begin(), marks.end() - kUnreadableMax);
@@ -134,8 +135,9 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
   co_return out;
 }
 
-// Marks the ready partitions after `expired` whose history has also expired completely, so that the planner
-// skips them all in one round. Such partitions tend to be neighbours, and each round writes an entry.
+// Finds the next partitions after `expired` that the pop would try and whose messages have all expired from
+// the lake too, and marks them so that the planner skips them all at once. Such partitions tend to be
+// neighbours, and each attempt of the pop writes a log entry.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const query::PartitionHistory& expired) {
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
     const auto view = context_.store.read();
@@ -158,8 +160,8 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   DeadLetterCopies copies(context_, ack);
   const std::vector<ColdRead> all = std::exchange(lookups, {});
   for (ColdRead lookup : all) {
-    // Only the offsets below txns_start are read from the lake, because the log has the hashes of the later
-    // ones.
+    // Only the offsets below txns_start are read from the lake, because the log has the transaction id hashes
+    // of the later ones.
     if (const auto partition = history_for(lookup); partition && lookup.from < partition->row.txns_start) {
       const auto last = static_cast<std::uint64_t>(std::min(lookup.to, partition->row.txns_start - 1));
       const auto served = co_await serve_hashes(ack, partition->only(partition->range.from, last), copies);
@@ -172,8 +174,8 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   co_return RequestResult<void>();
 }
 
-// Reads the partition's history in growing pieces until every item of the ack is found, the range ends, or
-// eight reads' worth of bytes have been read.
+// Reads the partition's messages from the lake in growing pieces, until every item of the ack is found, the
+// offset range ends, or eight reads' worth of bytes have been read.
 Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, query::PartitionHistory partition,
                                                  DeadLetterCopies& copies) {
   copies.begin(partition.pid);
@@ -199,7 +201,7 @@ Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, query
   co_return RequestResult<void>();
 }
 
-// If the lake cannot be read, the items keep the planner's results.
+// If the lake cannot be read, the ack's items keep the results that the planner gave them.
 Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) {
   for (machine::AckOutcome::LookBack& search : outcome.look_back) {
     ColdRead& range = search.range;

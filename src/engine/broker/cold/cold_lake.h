@@ -9,39 +9,43 @@
 
 namespace queen::broker {
 
-// Thread-safe. Tasks borrow their arguments, may end on the thread of the lake's reader, and have the errors
-// of LakeReader.
+// Reads from the lake the messages that commands need and the log no longer has. Thread-safe. Tasks borrow
+// their arguments, may end on the thread of the lake's reader, and have the errors of LakeReader.
 class ColdLake {
  public:
   // The arguments must outlive this object.
   ColdLake(const ReplicaContext& context, const query::History& history)
       : context_(context), history_(history) {}
 
-  // Returns the partition's history if the lookup begins below the start of its log, and otherwise nullopt.
+  // Returns what is needed to read the partition from the lake if `lookup` begins below the first offset that
+  // the log retains, and otherwise nullopt.
   std::optional<query::PartitionHistory> history_for(const machine::ColdRead& lookup) const;
 
-  // Each serve() adds what the lake has to the command's ColdData, and leaves in `lookups` what must still be
-  // read from the log. After an error, a pop can still be submitted, and passes over the partitions that
-  // failed. The error is that of the last failed partition.
+  // Each serve() reads from the lake the offset ranges that the planner has asked for in `lookups`, and adds
+  // the results to the command's ColdData. It leaves in `lookups` what must still be read from the log. After
+  // an error, a pop can still be submitted, and passes over the partitions that failed. The error is that of
+  // the last failed partition.
   Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
                                   std::vector<machine::ColdRead>& lookups);
-  // For an ack, also attaches copies of the messages that may become dead letters, because the log no longer
-  // has those messages.
+  // Reads from the lake the offset ranges that an ack needs. Also attaches copies of the messages that may
+  // become dead letters, because the log no longer has those messages.
   Task<RequestResult<void>> serve(machine::AckCommand& ack, std::vector<machine::ColdRead>& lookups);
-  // For other commands, serves only the lookups that search for an offset by time.
+  // For commands other than pops and acks: answers from the lake only those `lookups` that search for an
+  // offset by time.
   Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
 
-  // Searches the lake for the messages of repeated acks, as ColdLog::look_back() searches the log. Starts and
-  // ends on the broker's reader threads.
+  // Searches the lake for the messages that an ack names and that may have been acknowledged before, and
+  // corrects `outcome` for those it finds. Starts and ends on the broker's reader threads.
   Task<void> look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome);
 
-  // Returns the messages of the claims that start below the log, in about `bytes_max`.
+  // read_claims() reads from the lake the leased offset ranges that start below the first offset in the log.
+  // It returns about `bytes_max` of messages at most, by partition.
   using Claimed = std::map<Pid, RequestResult<query::Messages>>;
   Task<Claimed> read_claims(const std::string& group, std::span<const machine::PopClaim> claims,
                             std::uint64_t bytes_max);
   // Returns what a dead letter needs of the message at `offset`: from the lake with a copy of its payload, or
-  // else from the log. Starts on the broker's reader threads. Further error: conflict (the message is in
-  // neither).
+  // else from the log. Starts on the broker's reader threads. Errors: those of LakeReader; conflict (neither
+  // the lake nor the log has the message).
   Task<RequestResult<machine::UnblockCommand::Message>> dead_letter(Pid pid, std::uint64_t queue_id,
                                                                     std::int64_t offset);
 

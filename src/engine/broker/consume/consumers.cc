@@ -82,7 +82,7 @@ Consumers::Entry* Consumers::enter(std::string_view tenant, std::string_view que
 }
 
 bool Consumers::Entry::charge_for(std::size_t lease_count) {
-  constexpr std::size_t kOverheadBytes = 128;  // of the table and the allocator
+  constexpr std::size_t kOverheadBytes = 128;  // the hash table's and the allocator's bytes for one entry
   const std::size_t names = consumer.queue.size() + consumer.group.size() + consumer.id.name.size() +
                             consumer.id.address.size() + consumer.id.subject.size();
   return !charge.set(sizeof *this + kOverheadBytes + names + lease_count * sizeof(store::LeaseId),
@@ -102,9 +102,10 @@ void Consumers::leave(Entry* entry, const store::LeaseId& lease, std::uint64_t m
   entry->leases.push_back(lease);
 }
 
-// Removes the leases that have ended, by looking each one up in the store. Acks cannot remove them, because
-// an ack may go to another node. Half of the vector is left free, so a pop causes two lookups on average. An
-// expired lease stays until another claim replaces it, and so shows which consumer let it expire.
+// Removes the ended leases from a consumer's record, by looking each one up in the store. Acks cannot remove
+// them, because an ack may go to another node. Half of the vector is left free, so a pop causes two lookups
+// on average. An expired lease stays until its partition is leased again, and so shows which consumer let it
+// expire.
 void Consumers::drop_ended_leases(Entry& entry) const {
   auto& leases = entry.leases;
   {

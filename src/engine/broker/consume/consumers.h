@@ -21,9 +21,10 @@
 
 namespace queen::broker {
 
-// The described structs are sent to other nodes (docs/formats/raft.md).
+// The structs below that have a BOOST_DESCRIBE_STRUCT are sent to other nodes (docs/formats/raft.md).
 
-// An owned ConsumerView. Clients that agree in all fields count as one consumer.
+// Identifies a consumer by its own name, its IP address and the subject of its token. Clients that agree in
+// all three count as one consumer.
 struct ConsumerId {
   std::string name, address, subject;
   auto operator<=>(const ConsumerId&) const = default;
@@ -33,9 +34,9 @@ BOOST_DESCRIBE_STRUCT(ConsumerId, (), (name, address, subject))
 struct ActiveConsumer {
   std::string queue, group;
   ConsumerId id;
-  std::int64_t idle_us = 0;  // since its last pop ended; 0 while a pop is in progress
+  std::int64_t idle_us = 0;  // time since the consumer's last pop ended; 0 while a pop is in progress
   std::uint64_t waiting_pops = 0, leased_partitions = 0;
-  std::uint64_t delivered = 0;  // messages, since it was first recorded
+  std::uint64_t delivered = 0;  // messages delivered to the consumer since this node first recorded it
 };
 BOOST_DESCRIBE_STRUCT(ActiveConsumer, (),
                       (queue, group, id, idle_us, waiting_pops, leased_partitions, delivered))
@@ -73,7 +74,8 @@ class Consumers {
   // The most consumers that are recorded for a tenant; a client counts once for each queue and group that it
   // pops. Further consumers are served but not recorded, and so are those for which the tenant has no memory.
   static constexpr std::size_t kPerTenantMax = 8192;
-  static constexpr std::size_t kLeasesMax = 4096;  // recorded for each consumer; the oldest are kept
+  // The most leases that are recorded for one consumer. If it has more, the oldest are kept.
+  static constexpr std::size_t kLeasesMax = 4096;
 
   // The arguments must outlive this object.
   Consumers(const store::SharedStore& store, HeldMemory& memory, Clock& clock)
@@ -84,13 +86,15 @@ class Consumers {
   // Forgets the tenant's consumers, except those whose pop is in progress.
   void purge(std::string_view tenant);
 
-  // Records a pop until end(). It allocates only for a new consumer or for more concurrent
-  // leases. A pop by namespace or task is recorded only on the queues that deliver to it.
+  // Records that a consumer has a pop in progress, from construction until end(). It allocates only for a new
+  // consumer or for more concurrent leases. A pop that selects its queues by namespace or task is recorded
+  // only on the queues that deliver to it.
   class Pop {
    public:
     // `command` is a PopCommand. The arguments, and the strings that `who` points to, must outlive the Pop.
     Pop(Consumers& consumers, const machine::Command& command, ConsumerView who);
-    // Call it once, after this node has applied the claims of `delivered`.
+    // Records the end of the pop and the messages that it delivered. Call it once, after this node has
+    // applied the leases in `delivered`.
     void end(std::span<const PopPart> delivered);
 
    private:
@@ -101,7 +105,7 @@ class Consumers {
     Entry* entry_ = nullptr;
   };
 
-  // Records a member of a Kafka consumer group as an empty pop would.
+  // Marks a member of a Kafka consumer group as an active consumer of the queue, for the list of consumers.
   void heartbeat(std::string_view tenant, std::string_view queue, std::string_view group,
                  const ConsumerView& who) {
     leave(enter(tenant, queue, group, who), {}, 0);
@@ -114,22 +118,25 @@ class Consumers {
   struct Record {
     ActiveConsumer consumer;
     std::int64_t last_pop_mono_us = 0;
-    std::vector<store::LeaseId> leases{};  // oldest first; includes ended leases until they are dropped
+    // The consumer's leases, oldest first. Includes ended leases until drop_ended_leases() removes them.
+    std::vector<store::LeaseId> leases{};
   };
   struct Entry : Record {
     HeldCharge charge;
 
-    // Charges the tenant for this entry with room for `lease_count` leases. Returns false if the tenant has
-    // no memory for that.
+    // Charges the tenant for the memory of this consumer's record, with room for `lease_count` leases.
+    // Returns false if the tenant has no memory for that.
     bool charge_for(std::size_t lease_count);
   };
   struct Tenant {
     std::shared_ptr<HeldAccount> account;
-    std::unordered_map<std::uint64_t, Entry> entries{};  // by the table_hash() of all names
+    // The tenant's consumers, keyed by a hash of the queue, the group and the consumer's identity.
+    std::unordered_map<std::uint64_t, Entry> entries{};
     std::int64_t incomplete_until_us = 0;  // until then, an active consumer may be missing from `entries`
   };
 
-  // Counts the start of a pop. Returns null if a limit keeps the consumer from being recorded.
+  // Records that a consumer has started a pop, and returns its record. Returns null if a limit keeps the
+  // consumer from being recorded.
   Entry* enter(std::string_view tenant, std::string_view queue, std::string_view group,
                const ConsumerView& who);
   void leave(Entry* entry, const store::LeaseId& lease, std::uint64_t messages);

@@ -17,29 +17,33 @@ namespace {
 using machine::PopCommand;
 using machine::PopOutcome;
 constexpr std::int64_t kWakeStepUs = 100'000;
-// How long after its recheck time a pop claims. The margin of a paced pop is small, because with a burst of 1
-// any time by which the pop is late lowers the rate that its group reaches.
+// A waiting pop tries again this long after the time at which it expects a message. The margin is smaller if
+// its group has a rate limit, because with a burst of 1 any delay lowers the rate that the group reaches.
 constexpr std::int64_t kMarginUs = 1000, kPacedMarginUs = 20;
 // An estimate of the bytes that a response needs for each message, besides its payload, transaction id,
 // partition and group.
 constexpr std::uint64_t kMessageMetadataBytes = 300;
 
 struct ReadyPartitions {
-  std::size_t count = 0;                // an upper bound, up to the limit that was asked for
-  std::optional<std::int64_t> next_us;  // when the next partition that is not counted becomes ready
-  bool paced = false;                   // the group has a limit
+  // An upper bound of the partitions with messages to deliver, capped at the limit that the caller gave.
+  std::size_t count = 0;
+  // The log time at which the next partition that is not in `count` has messages to deliver.
+  std::optional<std::int64_t> next_us;
+  bool paced = false;  // the consumer group has a rate or concurrency limit
 };
 
-// Counts, up to `limit`, the partitions that are ready for the group at log time `now_us` or soon after. For
-// a paced group, counts only those that its limits let it claim at once. Returns `limit` if the number is
-// unknown, because the group is not registered or its ready set is being built. Takes the store's read lock.
+// Counts, up to `limit`, the partitions that have messages for the consumer group at log time `now_us` or
+// soon after. If the group has rate or concurrency limits, counts only those that it may lease at once.
+// Returns `limit` if the number is unknown, because the group is not registered or its index of ready
+// partitions is being built. Takes the store's read lock.
 ReadyPartitions ready_partitions(const store::SharedStore& store, const QueueName& name,
                                  std::string_view group_name, std::int64_t now_us, std::size_t limit) {
   const auto view = store.read();
   const store::Queue* queue = view->find_queue(name.tenant, name.queue);
   if (queue == nullptr) return {limit, std::nullopt};
 
-  // The caller estimates log time from its own clock, which may be behind the leader's.
+  // `now_us` is an estimate from this node's clock, which may be behind the leader's, so the time of the last
+  // applied entry serves as a lower bound.
   const std::int64_t applied_us = machine::safe_time_us(view);
   const store::Allowance allowance =
       store::allowance_of(view, *queue, group_name, std::max(now_us, applied_us));
@@ -79,14 +83,14 @@ void move_messages(query::Messages& from, query::Messages& to) {
   from.buffers.clear();
 }
 
-// Returns whether the part's message has reached maxDeliveries or the pop's delivery limit, and so must
-// become a dead letter.
+// Returns whether the message leased in `part` has reached maxDeliveries or the pop's delivery limit, and so
+// must become a dead letter.
 bool is_exhausted(const PopPart& part) {
   return part.claim.exhausted && !part.messages.empty();
 }
 
-// Returns the command that shortens each claim to end before its first unreadable message. With
-// commitOnDelivery, it commits the messages up to that point.
+// Returns the command that shortens each leased offset range of a pop to the messages that were read. With
+// commitOnDelivery, the command commits those messages.
 machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& response) {
   machine::ReleaseCommand out;
   out.group = pop.group;
@@ -106,24 +110,27 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
   return out;
 }
 
-// Reads the claims of one pop, one after the other, within the bytes that its response may have.
+// Reads the offset ranges that one pop has leased, one after the other, within the bytes that its response
+// may have.
 struct ClaimReader {
   const query::Reader& reader;
   ResponseBudget& responses;
   const PopCall& pop;
   const RecentMessages::Copy& recent;
   ColdLake::Claimed& from_lake;
-  // False if `recent` has all claims. The pop then runs on its client's thread, which must not wait for the
-  // disk, and reading from `recent` fails only if memory is damaged.
+  // False if the in-memory copy `recent` has all the leased messages. The pop then runs on its client's
+  // thread, which must not wait for the disk, and reading from `recent` fails only if memory is damaged.
   const bool may_read_log;
   const std::uint64_t allowance;    // the bytes that the response may have
-  const std::uint64_t group_bytes;  // of the group's name in JSON
-  std::uint64_t bytes = 0;          // that the messages read so far take in the response
+  const std::uint64_t group_bytes;  // the length of the consumer group's name in JSON
+  std::uint64_t bytes = 0;          // the response's size with the messages read so far
 
-  // Reads the messages of the part's claim into the empty `out`. Sets `over_budget` and `key_error`.
+  // Reads the messages of one leased offset range into the empty `out`. Sets `over_budget` and `key_error` in
+  // `part`.
   void read_part(PopPart& part, query::Messages& out) {
     const machine::PopClaim& claim = part.claim;
-    // An exhausted claim has one message, which is dead-lettered instead of sent, and so needs no budget.
+    // A message that has used up its deliveries (`exhausted`) is leased alone and dead-lettered instead of
+    // sent, so it needs no room in the response.
     part.over_budget = bytes >= allowance && !claim.exhausted;
     if (part.over_budget) return;
 
@@ -131,7 +138,8 @@ struct ClaimReader {
     const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
 
-    // If the read of the lake has failed, try this node: a redriven message is in the log, or has a copy.
+    // If reading the messages from the lake has failed, try this node: a dead letter that is being
+    // redelivered is in the log, or has a stored copy.
     const auto lake_read = from_lake.find(claim.pid);
     const bool asked_lake = lake_read != from_lake.end();
     const bool in_lake = asked_lake && lake_read->second;
@@ -140,7 +148,8 @@ struct ClaimReader {
     else
       read_locally(claim, last, left, out);
 
-    // The reads above count stored bytes. Allow twice as many in JSON, which leaves room for base64.
+    // The reads above limited the messages by their stored size. Allow twice that size in JSON, which leaves
+    // room for base64.
     const std::uint64_t read_bytes = out.shorten_to(2 * left);
     part.over_budget =
         (!claim.exhausted && !responses.admits(read_bytes)) || (in_lake && out.messages.empty());
@@ -153,8 +162,8 @@ struct ClaimReader {
     if (asked_lake && !in_lake && !part.key_error) part.key_error = lake_read->second.error();
   }
 
-  // Reads and decrypts the claim up to offset `last`: from memory, the log or the copies of redriven
-  // messages.
+  // Reads and decrypts the leased messages up to offset `last`: from memory, the log or the stored copies of
+  // dead letters that are being redelivered.
   void read_locally(const machine::PopClaim& claim, std::uint64_t last, std::uint64_t bytes_max,
                     query::Messages& out) const {
     const bool in_memory = recent.read(claim.pid, claim.deliver_from, last, bytes_max, out);
@@ -167,11 +176,13 @@ struct ClaimReader {
 };
 
 struct UnreadParts {
-  std::optional<RequestError> error;  // of the last part that could not be read
-  bool other_queues_first = false;    // a pop by namespace or task should try again
+  std::optional<RequestError> error;  // why the last unreadable partition could not be read
+  // A pop of several queues (by namespace or task) should try again, with its other queues first.
+  bool other_queues_first = false;
 };
 
-// Removes the parts without messages.
+// Removes from `response` the partitions for which no message was read, and records the read errors in
+// `queues`.
 UnreadParts remove_unread(PopResponse& response, PopCommand& pop, UnreadableQueues& queues) {
   UnreadParts out;
   for (const auto& [claim, messages, over_budget, key_error] : response.parts) {
@@ -191,7 +202,7 @@ UnreadParts remove_unread(PopResponse& response, PopCommand& pop, UnreadableQueu
 
 Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wait, PopClient client) {
   const auto& body = std::get<PopCommand>(command.body);
-  // Stop claiming early enough for the response to be delivered before the deadline.
+  // Stop trying to lease messages early enough for the response to be delivered before the deadline.
   const std::int64_t margin_us =
       std::clamp<std::int64_t>((command.deadline_mono_us - context_.clock.mono_us()) / 4, 0, 250'000);
 
@@ -210,15 +221,16 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
   co_return response;
 }
 
-// Returns whether a long poll should park before its first claim. If nothing is ready and other pops of its
-// group are parked, the claim would most likely find nothing. The pop parks for kWakeStepUs at most, because
-// only the planner may decide that a response is empty.
+// Returns whether a long poll should wait before its first attempt to lease messages. If no partition is
+// ready and other pops of its group are waiting, the attempt would most likely find nothing. The pop waits
+// for kWakeStepUs at most, because only the planner may decide that a response is empty.
 bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - context_.clock.mono_us() > 10 * kWakeStepUs;
   if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
   const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
-  // A pop of a paced group claims first, to learn when its limit ends. Parked without that time, it could
-  // become the oldest of its line and delay the pops behind it, which have no timers.
+  // If the group has a rate or concurrency limit, the pop tries to lease first, to learn when the limit ends.
+  // Waiting without that time, it could become the group's oldest waiting pop and delay the others, which
+  // have no timers.
   return ready.count == 0 && !ready.paced;
 }
 
@@ -226,13 +238,14 @@ bool PopFlow::should_give_up(const PopCall& pop) const {
   return !may_claim(pop) || pop.client.cancelled.stop_requested();
 }
 
-// Returns whether a pop whose wait has ended for the reason `why` may claim again.
+// Returns whether a pop whose wait has ended for the reason `why` may try again to lease messages.
 bool PopFlow::may_claim_after(const PopCall& pop, PopWake why) const {
   return why != PopWake::interrupted && why != PopWake::refused && may_claim(pop);
 }
 
-// Returns whether a long poll that has claimed nothing should park. A paced pop parks even if its time is
-// up, because wait_for_messages() then wakes the next pop of its line to take over the line's timer.
+// Returns whether a long poll that has leased nothing should wait. If its group has a rate or concurrency
+// limit, it goes to wait_for_messages() even if its time is up, because that wakes the group's next waiting
+// pop to take over the retry timer.
 bool PopFlow::should_park(const PopCall& pop, const PopOutcome& outcome) const {
   return may_claim(pop) || outcome.paced;
 }
@@ -260,7 +273,8 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
 
     auto& body = std::get<PopCommand>(command.body);
     auto& outcome = std::get<PopOutcome>(result->body);
-    // The planner still asks for evicted rows, so the pop gave up before it could claim.
+    // The planner still asks for rows that were evicted from memory, which means that the pop gave up before
+    // it could lease anything.
     if (!outcome.cold_reads.empty()) {
       pass_wake_on(pop);
       co_return empty_response(outcome);
@@ -272,8 +286,8 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
       continue;
     }
 
-    // While the group's ready set is being built, an empty outcome does not show that there are no messages.
-    // Even a pop that does not wait for messages therefore tries again.
+    // While the group's index of ready partitions is being built, an empty outcome does not show that there
+    // are no messages. Even a pop that does not wait for messages therefore tries again.
     if (!wait && outcome.indexing && outcome.recheck_at) {
       const PopWake why =
           co_await waiters_.park(pop, waiters_.watch(pop), mono_at(*outcome.recheck_at, kMarginUs));
@@ -289,8 +303,8 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
   }
 }
 
-// Returns the log time before which a paced pop cannot claim anything, judging by this node's store. The time
-// may be kNever. Returns nullopt if the pop should claim now.
+// For a pop whose group has a rate or concurrency limit, returns the log time before which it cannot lease
+// anything, judging by this node's store. The time may be kNever. Returns nullopt if the pop should try now.
 std::optional<std::int64_t> PopFlow::paced_until(const PopCall& pop, const PopCommand& body) const {
   const std::int64_t now_us = log_time_us();
   if (pop.in_line) {
@@ -312,10 +326,12 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
                                                             const PopOutcome& outcome) {
   pop.paced = outcome.paced;
   const bool was_in_line = std::exchange(pop.in_line, !pop.pinned || outcome.throttled);
-  // A pinned pop that leaves its group's line may have taken the line's wake-up, so it passes that on.
+  // A pop of a single partition that stops waiting in line with its group's other pops may have used up a
+  // wake-up that was meant for any of them, so it wakes the next one.
   if (was_in_line && !pop.in_line) waiters_.wake_oldest(pop.name, pop.group, 1);
 
-  // A paced pop parks again, without a command, for as long as the store shows that it could not claim.
+  // If its group has a rate or concurrency limit, a woken pop waits again, without submitting a command, for
+  // as long as the store shows that it could lease nothing.
   std::optional<std::int64_t> recheck_at = outcome.recheck_at.value_or(store::kNever);
   PopWake why = PopWake::retry;
   while (recheck_at) {
@@ -332,8 +348,8 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
 
   if (why == PopWake::retry || (why == PopWake::timer && may_claim(pop))) co_return std::nullopt;
 
-  // The pop ends without another claim. It may have had the only recheck timer of its group, so it wakes the
-  // next pop, which sets its own.
+  // The pop ends without messages. It may have had the only retry timer of its group, so it wakes the group's
+  // next waiting pop, which sets its own.
   if (why != PopWake::refused || pop.paced) waiters_.wake_oldest(pop.name, pop.group, 1);
   co_return why == PopWake::interrupted ? PopResponse{} : empty_response(outcome);
 }
@@ -355,12 +371,13 @@ std::int64_t PopFlow::mono_at(std::int64_t timestamp_us, std::int64_t margin_us)
   return context_.clock.mono_us() + left_us + margin_us;
 }
 
-// Pops that are already parked have no timer for a lease or delay that begins later, so this sets one for the
-// queue.
+// Pops that are already waiting have no timer for the end of a lease or delay that begins later, so this sets
+// one for the queue.
 void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   if (!waiters_.has_lines(name)) return;
 
-  // Round up, so that a busy queue has a few timers instead of one per claim.
+  // Round the wake-up time up to a multiple of kWakeStepUs, so that a busy queue has a few timers instead of
+  // one per lease.
   const std::int64_t at = (mono_at(timestamp_us, kMarginUs) + kWakeStepUs - 1) / kWakeStepUs * kWakeStepUs;
   if (!waiters_.arm_wake(name, at)) return;
 
@@ -375,9 +392,9 @@ void PopFlow::wake_at(const QueueName& name, std::int64_t timestamp_us) {
   });
 }
 
-// Reads as many of the claimed messages as the response budget allows; trim_claims() releases the rest.
-// Reading starts at a random claim, because the planner returns the same partitions in the same order each
-// time, and a busy partition would otherwise use up the budget and starve those behind it.
+// Reads as many of the leased messages as the memory budget for responses allows; trim_claims() releases the
+// rest. Reading starts at a random partition, because the planner returns the same partitions in the same
+// order each time, and a busy partition would otherwise use up the budget and starve those behind it.
 PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& outcome,
                                  const RecentMessages::Copy& recent, ColdLake::Claimed from_lake) {
   ResponseBudget& responses = *context_.settings.responses;
@@ -385,7 +402,7 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
   const auto all = std::make_shared<query::Messages>();
   all->messages.reserve(expected_messages(outcome.claims));
   if (recent.claims() > 0) all->buffers.push_back(recent.buffer());
-  query::Messages read;  // of one claim
+  query::Messages read;  // the messages of one partition; reused for each
   read.messages.reserve(all->messages.capacity());
   response.parts.reserve(outcome.claims.size());
   for (auto& claim : outcome.claims) response.parts.emplace_back().claim = std::move(claim);
@@ -399,7 +416,7 @@ PopResponse PopFlow::read_claims(const PopCall& pop, Uuid lease_id, PopOutcome& 
                            .may_read_log = recent.claims() < count,
                            .allowance = responses.allowance(),
                            .group_bytes = json_escaped_bytes(pop.group)};
-  // The first index and count of each part in `all`.
+  // For each leased partition, the index of its first message in `all` and the number of its messages.
   SmallVector<std::pair<std::size_t, std::size_t>, 64> places(count);
   for (std::size_t i = start; i < start + count; ++i) {
     claim_reader.read_part(response.parts[i % count], read);
@@ -448,16 +465,15 @@ void PopFlow::on_appended(std::span<const qlog::MessageToWrite> records) {
 Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& pop, PopCommand& body,
                                                                  PopOutcome& outcome) {
   count_claims(pop, outcome);
-  // More partitions may be ready than this pop has claimed, so pass the wake-up on to the next pop of the
-  // group.
+  // More partitions may be ready than this pop has leased, so wake the next waiting pop of the group.
   if (waiters_.has_parked(pop.name, pop.group)) wake_ready(pop.name, pop.group, 1);
 
   PopResponse response = co_await read_messages(pop, body.lease_id, outcome);
   if (std::ranges::any_of(response.parts, is_exhausted)) {
     const auto acked = co_await dead_letter_exhausted(pop, body, response);
     std::erase_if(response.parts, is_exhausted);
-    // If dead-lettering failed, the partition stays leased. A pop by namespace or task can therefore claim
-    // again and reach its other queues; any other pop reports the error.
+    // If dead-lettering failed, the partition stays leased. A pop of several queues (by namespace or task)
+    // can therefore try again and reach its other queues; any other pop reports the error.
     if (response.parts.empty() && !acked && !body.labels) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
   }
@@ -492,9 +508,9 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
 }
 
 // Turns the messages that have used up their deliveries into dead letters. Each gets an ack of its own,
-// because several dead letters together may exceed the entry limit. If an ack fails, the lease expires and
-// the next pop tries again. Depending on the queue's OnExhausted option, the planner holds the partition
-// instead.
+// because several dead letters together may exceed the size limit of a log entry. If an ack fails, the lease
+// expires and the next pop tries again. Depending on the queue's OnExhausted option, the planner stops
+// delivery from the partition instead.
 Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, const PopCommand& body,
                                                          const PopResponse& response) {
   for (const PopPart& part : response.parts) {
@@ -529,8 +545,9 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
   co_return {};
 }
 
-// Call it for a pop whose claim has failed. If that pop had been woken, the messages may still be there, so
-// the next pop of its group is woken. The delay keeps a brief fault from failing all parked pops in turn.
+// Call it for a pop that has failed to lease messages. If that pop had been woken, the messages may still be
+// there, so the next waiting pop of its group is woken after a delay. The delay keeps a brief fault from
+// failing all waiting pops in turn.
 void PopFlow::pass_wake_on(const PopCall& pop) {
   if (pop.ticket == 0 || !pop.in_line) return;
   context_.threads.timers->post_after(
@@ -541,8 +558,8 @@ void PopFlow::pass_wake_on(const PopCall& pop) {
 // with an exact timer. Only applied state is counted, because later entries cause wake-ups of their own.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
   const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, log_time_us(), count_max);
-  // In a paced line, wake the oldest pop even if nothing is ready. It claims only if the limits allow that,
-  // and otherwise sets its timer again.
+  // If the group has a rate or concurrency limit, wake its oldest waiting pop even if nothing is ready. That
+  // pop leases messages only if the limits allow it, and otherwise sets its timer again.
   waiters_.wake_oldest(name, group, std::max<std::size_t>(ready.count, ready.paced ? 1 : 0));
   if (ready.next_us && !ready.paced) wake_at(name, *ready.next_us - 2 * kWakeStepUs);
 }
@@ -572,11 +589,12 @@ void PopFlow::wake_pinned(std::span<const WakeUp> wake_ups) {
 bool PopFlow::wake_for(std::span<const Pending> batch) {
   if (waiters_.waiting() == 0) return false;
 
-  std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;  // by tenant and queue
+  // The number of partitions that `batch` pushes to, by tenant and queue.
+  std::map<std::pair<std::string_view, std::string_view>, std::size_t> partitions;
   for (const Pending& pending : batch) {
     const machine::PushCommand* push = machine::client_push_of(pending.command);
     if (push == nullptr) continue;
-    auto last = partitions.end();  // most pushes have one queue
+    auto last = partitions.end();  // saves a search of the map, since most pushes have one queue
     for (const machine::PushBatch& pushed : push->batches) {
       if (last == partitions.end() || last->first.second != pushed.queue.view())
         last = partitions.try_emplace({pending.command.tenant, pushed.queue.view()}).first;
@@ -597,7 +615,8 @@ bool PopFlow::wake_for(std::span<const Pending> batch) {
 
 void ExpiryStats::record(const std::string& tenant, const std::string& queue, const std::string& group,
                          const machine::PopClaim& claim) {
-  constexpr std::size_t kGroupsMax = 65'536;  // further groups are not counted
+  // Expired leases are counted for at most this many consumer groups.
+  constexpr std::size_t kGroupsMax = 65'536;
   const std::tuple key{tenant, queue, group};
   const MutexLock lock(mutex_);
   if (counts_.size() >= kGroupsMax && !counts_.contains(key)) return;
@@ -607,7 +626,8 @@ void ExpiryStats::record(const std::string& tenant, const std::string& queue, co
   if (claim.expiries < 2) return;
   ++counts.repeated;
 
-  // Log only when the count is a power of two, because a group may be stuck on millions of partitions.
+  // Log only when the group's count of repeated lease expiries is a power of two, because a group may be
+  // stuck on millions of partitions.
   if (!std::has_single_bit(counts.repeated)) return;
   log_.warn("lease_expired_repeatedly", {{"tenant", tenant},
                                          {"queue", queue},

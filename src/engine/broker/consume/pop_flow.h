@@ -49,7 +49,7 @@ class ExpiryStats {
  public:
   explicit ExpiryStats(Logger log) : log_(std::move(log)) {}
 
-  // Counts one expired lease, which `claim` has replaced.
+  // Counts one expired lease, which the new lease `claim` has replaced.
   void record(const std::string& tenant, const std::string& queue, const std::string& group,
               const machine::PopClaim& claim);
   std::vector<Health::ExpiredLeases> list() const;
@@ -62,13 +62,14 @@ class ExpiryStats {
   Logger log_;
   mutable Mutex mutex_;
   std::map<std::tuple<std::string, std::string, std::string>, Counts> counts_
-      GUARDED_BY(mutex_);  // by tenant, queue and group
+      GUARDED_BY(mutex_);  // expired leases by tenant, queue and group
 };
 
-// Thread-safe.
+// Runs the pops of one replica, including long polls. Thread-safe.
 class PopFlow {
  public:
-  // The referenced objects must outlive the PopFlow. `log_time_offset_us` returns log time minus wall time.
+  // The referenced objects must outlive the PopFlow. `log_time_offset_us` returns log time (the clock that
+  // stamps entries) minus wall time.
   PopFlow(const Submitter& submitter, const query::Reader& reader,
           std::function<std::int64_t()> log_time_offset_us)
       : submitter_(submitter),
@@ -78,7 +79,8 @@ class PopFlow {
   // NOLINTNEXTLINE(bugprone-exception-escape): throws only when out of memory
   ~PopFlow() { release_parked(); }
 
-  // See WriteService. `command` has the deadline, and is borrowed until the task ends.
+  // Leases messages and reads them; with `wait`, waits for messages (see WriteService::pop()). `command` has
+  // the deadline, and is borrowed until the task ends.
   Task<RequestResult<PopResponse>> pop(machine::Command& command, bool wait, PopClient client);
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                const PopResponse& response);
@@ -86,11 +88,14 @@ class PopFlow {
   // Retries parked pops of the queues that `batch` pushes to, so that the entry that stores a message can
   // also lease it. Returns true if it submitted a pop.
   bool wake_for(std::span<const Pending> batch);
-  // Retries the pops in the queue's lines that may get messages, after an entry has changed the queue.
+  // Retries the queue's waiting pops that may get messages, after an entry has changed the queue. Pops that
+  // wait for a single partition are left to wake_pinned().
   void wake(const QueueName& name);
-  // Retries the pops in the queue's lines at the given log time.
+  // Retries the queue's waiting pops at the given log time. Pops that wait for a single partition are left to
+  // wake_pinned().
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
-  // Retries the pinned pops that an entry concerns. The caller may skip this unless has_pinned() is true.
+  // Retries the pops that wait for a single partition (pinned pops) and that `wake_ups` cover. The caller may
+  // skip this unless has_pinned() is true.
   void wake_pinned(std::span<const WakeUp> wake_ups);
   bool has_pinned() const { return waiters_.has_pinned(); }
   // Keeps the messages of an applied entry in memory, if this node is serving pops.
@@ -105,7 +110,7 @@ class PopFlow {
 
  private:
   Task<RequestResult<PopResponse>> claim_and_deliver(PopCall& pop, machine::Command& command, bool wait);
-  // wait_for_messages() and deliver() return nullopt if the pop should claim again.
+  // wait_for_messages() and deliver() return nullopt if the pop should try again to lease messages.
   Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, const machine::PopCommand& body,
                                                      std::uint64_t wakes_before,
                                                      const machine::PopOutcome& outcome);

@@ -62,8 +62,9 @@ void PopWaiters::join_line(Queue& queue, PopCall& pop) {
   line.insert(pop.ticket);
   if (!pop.paced || line.size() == 1) return;
 
-  // In a paced line, only the oldest pop keeps a recheck time. If `pop` returns as the oldest, the pop behind
-  // it may have set one while `pop` was claiming, and loses it now.
+  // If a group has a rate or concurrency limit, only its oldest waiting pop keeps a retry timer. If `pop`
+  // returns to the line as the oldest, the pop behind it may have set a timer while `pop` was trying to
+  // lease, and loses it now.
   const bool is_oldest = *line.begin() == pop.ticket;
   PopCall& follower = is_oldest ? *parked_.at(*std::next(line.begin())) : pop;
   if (follower.paced) set_timeout(follower, follower.stop_claiming_at);
@@ -143,7 +144,8 @@ bool PopWaiters::has_pinned() const {
 }
 
 void PopWaiters::wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us) {
-  // Within a partition the pops are ordered by group, so an ack does not even visit those of other groups.
+  // The pops that wait for one partition are ordered by consumer group, so the wake-up after an ack does not
+  // even visit those of other groups.
   const bool one_key = wake_up.partition && wake_up.group;
   const PinnedKey::type first{wake_up.first_key(), one_key ? *wake_up.group : std::string_view()};
 

@@ -43,11 +43,11 @@ enum class PopWake : std::uint8_t {
   retry,  // there may be messages
   timer,
   interrupted,  // by its client or by release_all()
-  refused,      // like `interrupted`, but before the pop was parked
+  refused,      // the pop was cancelled, or release_all() was called, before it began to wait
 };
 
-// Links a pinned pop into the index. The hook unlinks itself on destruction, because a replica that stops may
-// destroy a pop without calling leave().
+// Links a pop of a single partition into the index of such pops. The hook unlinks itself on destruction,
+// because a replica that stops may destroy a pop without calling leave().
 using IndexHook =
     boost::intrusive::set_member_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 
@@ -56,18 +56,21 @@ using IndexHook =
 struct PopCall {
   const QueueName name;
   const std::string group;
-  const std::optional<PartitionKey> pinned;  // its only partition
-  const std::int64_t stop_claiming_at;       // monotonic µs
+  const std::optional<PartitionKey> pinned;  // set if the pop reads only this partition
+  // After this monotonic time (µs), the pop no longer tries to lease messages.
+  const std::int64_t stop_claiming_at;
   const PopClient client;
-  // Whether the pop waits in its group's line. A pinned pop does so only while a limit of the whole group
-  // keeps it from claiming.
+  // Whether the pop waits in the first-come line of its consumer group's pops. A pop of a single partition
+  // does so only while a limit of the whole group keeps it from leasing.
   bool in_line = !pinned;
-  bool paced = false;             // its group has a limit, so it keeps its place in the line
-  Completer<PopWake> resume{};    // set while it is parked
-  std::uint64_t ticket = 0;       // its place in the line when it last parked; 0 if it never has
-  std::int64_t parked_until = 0;  // monotonic µs
-  // Only for a pinned pop: the time of the earliest wake-up since watch(), in monotonic µs, and its link in
-  // the index.
+  // The pop's group has a rate or concurrency limit. The pop then keeps its place in the line when it waits
+  // again.
+  bool paced = false;
+  Completer<PopWake> resume{};    // ends the pop's wait; set while it waits
+  std::uint64_t ticket = 0;       // orders the waiting pops, oldest first; 0 if this pop has never waited
+  std::int64_t parked_until = 0;  // when the current wait times out, in monotonic µs
+  // Only for a pop of a single partition: the time of the earliest wake-up since watch(), in monotonic µs,
+  // and the pop's link in the index by partition.
   std::int64_t wake_at = INT64_MAX;
   IndexHook index_hook{};
 };
@@ -81,27 +84,32 @@ class PopWaiters {
   // Registers a pop until leave(). Wake-ups are counted only for queues with a registered pop.
   void enter(const PopCall& pop);
   void leave(PopCall& pop);
-  // Starts to watch for wake-ups. Call it before attempting a claim, and pass the result to park().
+  // Starts to watch for wake-ups, and returns the queue's count of them. Call it before the pop tries to
+  // lease messages, and pass the result to park().
   std::uint64_t watch(PopCall& pop);
-  // Waits for a wake-up, `recheck_mono_us` or the pop's `stop_claiming_at`. In a line of paced pops only the
-  // oldest waits for `recheck_mono_us`, so a pop that leaves such a line must wake the next.
+  // Waits for a wake-up, `recheck_mono_us` or the pop's `stop_claiming_at`. If the group has a rate or
+  // concurrency limit, only its oldest waiting pop waits for `recheck_mono_us`, so a pop that stops waiting
+  // must wake the next.
   Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, std::int64_t recheck_mono_us);
 
   struct Line {
     std::string group;
-    bool paced = false;  // whether the oldest pop of the line is paced
+    // Whether the group has a rate or concurrency limit, as its oldest waiting pop saw it.
+    bool paced = false;
   };
-  // Counts a wake-up of the queue, and returns its lines.
+  // Counts a wake-up of the queue, and returns the consumer groups that have a line of waiting pops.
   SmallVector<Line, 2> count_wake(const QueueName& name);
-  // Wakes the `count` oldest pops of the group's line. Returns true if any pop was woken.
+  // Wakes the `count` oldest pops that wait in line for the consumer group. Returns true if any pop was
+  // woken.
   bool wake_oldest(const QueueName& name, const std::string& group, std::size_t count);
   bool has_lines(const QueueName& name) const;
-  // Returns whether the group's line has a pop.
+  // Returns whether any pop waits in line for the consumer group.
   bool has_parked(const QueueName& name, const std::string& group) const;
 
-  // Returns whether any pinned pop is watching for wake-ups.
+  // Returns whether any pop of a single partition is watching for wake-ups.
   bool has_pinned() const;
-  // Wakes the pinned pops that `wake_up` covers and that are in no line: at `mono_us`, or else now.
+  // Wakes the pops of single partitions that `wake_up` covers, except those that wait in their group's line:
+  // at `mono_us`, or now if that is empty.
   void wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us);
 
   // parked() counts parked pops by queue; waiting() counts all registered pops.
@@ -115,12 +123,15 @@ class PopWaiters {
   void release_all();
 
  private:
-  using Tickets = std::set<std::uint64_t>;  // the oldest is the lowest
+  // The sequence numbers of waiting pops. The oldest pop has the lowest.
+  using Tickets = std::set<std::uint64_t>;
   struct Queue {
     std::uint64_t wakes = 0;
     std::size_t pops = 0;
-    std::map<std::string, Tickets> groups;  // the line of each group; an empty line is removed
-    std::size_t parked = 0;                 // parked pops, including pinned pops outside the lines
+    // The line of waiting pops of each consumer group. An empty line is removed.
+    std::map<std::string, Tickets> groups;
+    // All waiting pops of the queue, including pops of single partitions, which may be in no group's line.
+    std::size_t parked = 0;
     std::set<std::int64_t> armed;
   };
   struct PinnedKey {
@@ -130,7 +141,7 @@ class PopWaiters {
   using PinnedIndex = boost::intrusive::multiset<
       PopCall, boost::intrusive::member_hook<PopCall, IndexHook, &PopCall::index_hook>,
       boost::intrusive::key_of_value<PinnedKey>, boost::intrusive::constant_time_size<false>>;
-  using Woken = SmallVector<std::uint64_t, 8>;  // tickets
+  using Woken = SmallVector<std::uint64_t, 8>;  // the PopCall::ticket of each pop to wake
   struct Resumer {
     SmallVector<Completer<PopWake>, 8> pops;
     PopWake why;
@@ -150,9 +161,12 @@ class PopWaiters {
   Executor& timers_;
   mutable Mutex mutex_;
   std::map<QueueName, Queue> queues_ GUARDED_BY(mutex_);         // only queues with a registered pop
-  std::map<std::uint64_t, PopCall*> parked_ GUARDED_BY(mutex_);  // by ticket
-  PinnedIndex pinned_ GUARDED_BY(mutex_);  // from a pop's first watch() until leave(), parked or not
-  std::set<std::pair<std::int64_t, std::uint64_t>> timeouts_ GUARDED_BY(mutex_);  // `parked_until` and ticket
+  std::map<std::uint64_t, PopCall*> parked_ GUARDED_BY(mutex_);  // the waiting pops, by PopCall::ticket
+  // The pops of single partitions, by partition and group. A pop is here from its first watch() until
+  // leave(), whether it waits or not.
+  PinnedIndex pinned_ GUARDED_BY(mutex_);
+  // The timeout (`parked_until`) and the ticket of each waiting pop, earliest first.
+  std::set<std::pair<std::int64_t, std::uint64_t>> timeouts_ GUARDED_BY(mutex_);
   std::set<std::int64_t> timers_set_ GUARDED_BY(mutex_);  // when the pending timers fire
   std::uint64_t last_ticket_ GUARDED_BY(mutex_) = 0;
   std::size_t pops_ GUARDED_BY(mutex_) = 0;

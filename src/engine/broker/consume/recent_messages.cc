@@ -10,17 +10,18 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kRecentBlockBytesMax = 256 << 10;
-// An append is indexed at its first offset and at each multiple of this, so that a claim that starts inside
-// it finds it in a few steps back.
+// A cached append is indexed at its first offset and at each offset that is a multiple of this, so that a
+// read that starts inside the append finds it in a few steps back.
 constexpr std::uint64_t kRecentKeyStride = 16;
-// The index takes 1/16 of the memory, which gives one key for every 128 bytes.
+// The index of the message cache takes 1/16 of the cache's memory, which gives one key for every 128 bytes.
 constexpr std::uint64_t kRecentIndexShare = 16;
-// The low bits of a key are a part of the hash. That leaves 56 bits for the position, which last for 64 PiB
-// of appends. After that, lookups find nothing and pops read the log.
+// The low bits of a key in the message cache's index are a part of the hash. That leaves 56 bits for the
+// record's position in the cache, which last for 64 PiB of appends. After that, lookups find nothing and pops
+// read the log.
 constexpr unsigned kRecentTagBits = 8;
 
-// Hashes a message's place so that two consecutive offsets fall into the same set of the index, and so into
-// one cache line.
+// Hashes a message's partition and offset so that two consecutive offsets fall into the same set of the
+// set-associative index, and so into one CPU cache line.
 std::uint64_t recent_hash(Pid pid, std::uint64_t offset) {
   const std::uint64_t mixed = (pid.value * 0xD6E8'FEB8'6659'FD93ULL + offset / 2) * 0x9E37'79B9'7F4A'7C15ULL;
   return mixed ^ mixed >> 32 ^ offset % 2;
@@ -128,7 +129,8 @@ std::size_t RecentMessages::set_of(std::uint64_t hash) const {
   return (hash >> 32) * index_.size() >> 32;
 }
 
-// Visits the records that may be indexed at the offset, without reading them.
+// Visits the cached appends whose index key matches the hash of `pid` and `offset`, without reading them. The
+// match may be false.
 void RecentMessages::each_candidate(Pid pid, std::uint64_t offset, const auto& visit) const {
   const std::uint64_t hash = recent_hash(pid, offset);
   for (const std::uint64_t key : index_[set_of(hash)].keys) {
@@ -165,7 +167,8 @@ std::optional<RecentMessages::Copy::Part> RecentMessages::find(Pid pid, std::uin
   return found;
 }
 
-// Adds the claim's appends to `parts`, all or none, and returns the bytes that a copy of them needs.
+// Adds the cached appends that hold the leased offset range `claim` to `parts`, and returns the bytes that a
+// copy of them needs. Adds nothing and returns nullopt if one is missing or they exceed `bytes_max`.
 std::optional<std::size_t> RecentMessages::find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
                                                       std::vector<Copy::Part>& parts) const {
   const std::size_t parts_before = parts.size();
@@ -199,7 +202,7 @@ RecentMessages::Copy RecentMessages::copy(std::span<const machine::PopClaim> cla
   if (out.claims_ == 0) return out;
 
   out.buffer_ = std::make_shared<Bytes>();
-  out.buffer_->reserve(bytes);  // the parts point into the buffer, so it must not reallocate
+  out.buffer_->reserve(bytes);  // `parts_` will point into the buffer, so it must not reallocate
   for (Copy::Part& part : out.parts_) {
     const std::size_t at = out.buffer_->size();
     part.frames = BytesView(out.buffer_->append(part.frames)).substr(at);

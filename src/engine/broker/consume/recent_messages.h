@@ -20,25 +20,27 @@ namespace queen::broker {
 // Returns for how many messages a reader of `claims` should reserve room: all, up to a limit.
 std::size_t expected_messages(std::span<const machine::PopClaim> claims);
 
-// Thread-safe; never waits for the disk.
+// An in-memory cache of the appends that were applied last. Thread-safe; never waits for the disk.
 class RecentMessages {
  public:
-  // Appends are dropped after one to two of these periods, so that an idle replica holds no memory for them.
+  // Cached appends are dropped after one to two of these periods, so that an idle replica holds no memory for
+  // them.
   static constexpr std::int64_t kKeepUs = 2'000'000;
   // The most that one copy() returns. It bounds the time for which a pop holds the lock and an HTTP thread.
   static constexpr std::size_t kCopyBytesMax = 1 << 20;
 
-  // The appends of some of a pop's claims. It shares no memory with the ring. Not thread-safe.
+  // A copy of the cached appends for some of the offset ranges that a pop has leased. It shares no memory
+  // with the cache. Not thread-safe.
   class Copy {
    public:
-    std::size_t claims() const { return claims_; }  // the number of claims that were copied
+    std::size_t claims() const { return claims_; }  // the number of leased ranges that were copied
     std::size_t bytes() const { return buffer_ ? buffer_->size() : 0; }
-    // Adds the messages `first`..`last` of a claim to the empty `out`, like Reader::range(). Their views
-    // point into buffer(). Returns false, and leaves `out` empty, if the claim was not copied or cannot be
-    // decoded.
+    // Adds the partition's messages at offsets `first`..`last` to the empty `out`, up to about `bytes_max`.
+    // Their views point into buffer(). Returns false, and leaves `out` empty, if the messages were not copied
+    // or cannot be decoded.
     bool read(Pid pid, std::uint64_t first, std::uint64_t last, std::uint64_t bytes_max,
               query::Messages& out) const;
-    std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if no claim was copied
+    std::shared_ptr<const Bytes> buffer() const { return buffer_; }  // null if no message was copied
 
    private:
     friend RecentMessages;
@@ -47,7 +49,7 @@ class RecentMessages {
       std::uint64_t base_offset;
       std::int64_t created_at;
       std::uint32_t count, stored_bytes;
-      std::uint32_t decompressed_bytes;  // 0 unless it is compressed
+      std::uint32_t decompressed_bytes;  // 0 unless the append is compressed
     };
     struct Part {
       Append append;
@@ -55,32 +57,37 @@ class RecentMessages {
     };
     bool decompress();
 
-    std::vector<Part> parts_;  // the parts of one claim are adjacent and in offset order
+    // The copied appends. Those of one leased range are adjacent and in offset order.
+    std::vector<Part> parts_;
     std::shared_ptr<Bytes> buffer_;
     std::size_t claims_ = 0;
   };
 
-  // `bytes_max` includes the index; with 0, nothing is kept. `timers` must be stopped before this is
-  // destroyed.
+  // `bytes_max` limits the memory of the cache, including its index; with 0, nothing is cached. `timers` must
+  // be stopped before this is destroyed.
   RecentMessages(std::uint64_t bytes_max, Executor& timers);
 
-  // Copies the message records of an applied entry into the ring. It skips records above 256 KiB or an eighth
-  // of `bytes_max`, and stored Kafka batches, because Kafka's consumers do not read from the ring.
+  // Copies the message records of an applied entry into the cache. It skips records above 256 KiB or an
+  // eighth of `bytes_max`, and stored Kafka batches, because Kafka's consumers do not read from this cache.
   void add(std::span<const qlog::MessageToWrite> records);
-  // Copies each claim whose messages are all here, as far as kCopyBytesMax allows.
+  // Copies the messages of each leased offset range that is completely in the cache, as far as kCopyBytesMax
+  // allows.
   Copy copy(std::span<const machine::PopClaim> claims) const;
   std::uint64_t bytes() const;
 
  private:
   using Append = Copy::Append;
-  // The index is a set-associative cache by pid and offset, so that a search has one address to prefetch and
-  // dropping a block costs nothing. A full set loses its oldest key, and that append is read from the log.
+  // One set of the message cache's index. The index is set-associative by partition id and offset, so that a
+  // search has one address to prefetch and dropping old appends costs nothing. A full set loses its oldest
+  // key, and that append is then read from the log.
   struct alignas(64) Set {
     static constexpr std::size_t kWays = 8;
-    std::array<std::uint64_t, kWays> keys{};  // newest first: a position, then 8 bits of the hash; 0 = free
+    // Newest first. A key is the position of a cached append, followed by 8 bits of its hash; 0 = free.
+    std::array<std::uint64_t, kWays> keys{};
   };
   struct Block {
-    Bytes records;  // each is an Append followed by its stored bytes; never reallocated
+    // A sequence of records, each an Append struct followed by the append's stored bytes. Never reallocated.
+    Bytes records;
     std::int64_t written_mono_us = 0;
   };
 
@@ -100,11 +107,12 @@ class RecentMessages {
   const std::size_t block_bytes_;
   Executor& timers_;
   mutable Mutex mutex_;
-  std::deque<Block> blocks_ GUARDED_BY(mutex_);  // oldest first
-  // The number of the oldest block. The position of a record consists of its block's number and its offset in
-  // that block.
+  std::deque<Block> blocks_ GUARDED_BY(mutex_);  // the buffers that hold the cached appends, oldest first
+  // The number of the oldest buffer in `blocks_`. The position of a cached append consists of its buffer's
+  // number and its byte offset in that buffer.
   std::uint64_t first_block_ GUARDED_BY(mutex_) = 1;
-  std::vector<Set> index_ GUARDED_BY(mutex_);  // empty while there are no blocks
+  // Finds a cached append by partition and offset. Empty while nothing is cached.
+  std::vector<Set> index_ GUARDED_BY(mutex_);
   bool expiry_scheduled_ GUARDED_BY(mutex_) = false;
 };
 

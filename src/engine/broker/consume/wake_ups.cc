@@ -5,8 +5,8 @@
 namespace queen::broker {
 namespace {
 
-// Turns effects into wake-ups. The effects that it ignores cannot make a message available to a pinned pop or
-// a fetch.
+// Turns the effects of an applied entry into wake-ups for waiting readers. The effects that it ignores cannot
+// make a message available to a pop of a single partition or to a fetch.
 class WakeUpFinder {
  public:
   WakeUpFinder(const store::View& view, WakeUps& out) : view_(view), out_(out) {}

@@ -24,7 +24,7 @@ namespace queen::broker {
 struct PartitionKey {
   static PartitionKey of(std::string_view tenant, std::string_view queue, std::string_view partition);
 
-  std::uint64_t queue = 0;  // store::queue_hash()
+  std::uint64_t queue = 0;  // the hash of the tenant and queue names (store::queue_hash())
   std::uint64_t partition = 0;
   auto operator<=>(const PartitionKey&) const = default;
 };
@@ -32,12 +32,14 @@ struct PartitionKey {
 // Tells the readers of a partition, or of a whole queue, that they may find new messages.
 struct WakeUp {
   std::uint64_t queue = 0;
-  std::optional<std::uint64_t> partition{};  // empty for all of the queue
-  std::optional<std::string_view> group{};   // empty for all groups, and for fetches
-  std::optional<std::int64_t> at_us{};       // log time; empty for now
+  // The hash of the partition's name; empty to wake the readers of all partitions of the queue.
+  std::optional<std::uint64_t> partition{};
+  // The consumer group to wake; empty to wake all groups, and fetches too.
+  std::optional<std::string_view> group{};
+  std::optional<std::int64_t> at_us{};  // when to wake the readers, in log time; empty to wake them now
 
-  // Returns the lowest key that this wake-up covers. The others follow it directly in the order of
-  // PartitionKey.
+  // Returns the lowest partition key that this wake-up covers. The other keys that it covers follow directly
+  // in the order of PartitionKey.
   PartitionKey first_key() const { return {.queue = queue, .partition = partition.value_or(0)}; }
   bool covers(const PartitionKey& key) const {
     return key.queue == queue && (!partition || key.partition == *partition);
@@ -45,7 +47,8 @@ struct WakeUp {
 };
 using WakeUps = SmallVector<WakeUp, 8>;
 
-// `view` must show the state right after `effects`, which the result borrows from.
+// Returns the wake-ups for the waiting readers that `effects` may give new messages. `view` must show the
+// state right after `effects`, which the result borrows from.
 WakeUps wake_ups_of(const store::View& view, std::span<const machine::Effect> effects);
 
 }  // namespace queen::broker

@@ -11,18 +11,20 @@ namespace queen::broker {
 struct DedupBudget {
   std::uint64_t total = 0;
 
-  // The buffer in which a run is sorted.
+  // Returns the size of the buffer in which transaction ids are sorted for a new file of the deduplication
+  // index.
   std::uint64_t sort_bytes() const { return total / 16; }
   std::uint64_t filter_bytes_max() const { return total / 2; }
-  // Returns the memory for append rows: a quarter of what the sort buffer and a filter of twice the current
-  // size leave. The other three quarters are for the planner's index of the rows, for a checkpoint of them,
-  // and for heap memory that is freed but not reused yet.
+  // Returns the part of the deduplication budget that is for append rows: a quarter of what the sort buffer
+  // and a Bloom filter of twice the current size leave. The other three quarters are for the planner's index
+  // of the rows, for a checkpoint of them, and for heap memory that is freed but not reused yet.
   std::uint64_t row_bytes(std::uint64_t filter_bytes) const {
     return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 4;
   }
 };
 
-// Returns the memory that the append rows are charged with. Takes the store's read lock.
+// Returns the memory of the store's append rows, which hold the transaction ids of recent messages. Takes the
+// store's read lock.
 inline std::uint64_t append_row_bytes(const store::SharedStore& store) {
   return store.read()->typed_size(store::Keyspace::txns).bytes;
 }

@@ -11,9 +11,11 @@ namespace {
 
 using machine::kHashBytes;
 
-// A filter is built with 6 bytes per key, and rebuilt when it has fewer than 3 or far more than it needs.
+// The Bloom filter is built with 6 bytes per key, and rebuilt when it has fewer than 3 or far more than it
+// needs.
 constexpr std::uint64_t kBytesPerKeyBuilt = 6, kBytesPerKeyMin = 3, kBytesPerKeyMax = 24;
-// Keys handled per acquisition of the mutex, which the planner also takes.
+// The Bloom filter's keys that are added or tested per acquisition of the mutex, which the planner also
+// takes.
 constexpr std::size_t kKeysPerLock = 256;
 constexpr std::int64_t kLookupWarnEveryUs = 10 * kSecondUs;
 
@@ -23,7 +25,8 @@ std::uint64_t entries_of(const IdRuns& runs) {
   return entries;
 }
 
-// Returns the ascending offsets of the entries that have the key.
+// Searches the files of the deduplication index for `key`, and returns the message offsets stored with it in
+// ascending order. Skips files that end at or before `since_us`.
 Result<std::vector<std::uint64_t>> offsets_of(const IdRuns& runs, std::uint64_t key, std::int64_t since_us) {
   std::vector<std::uint64_t> offsets;
   for (const auto& run : runs) {
@@ -37,7 +40,8 @@ Result<std::vector<std::uint64_t>> offsets_of(const IdRuns& runs, std::uint64_t 
   return offsets;
 }
 
-// Keys can collide, so the log decides which of `offsets`, if any, is the earliest with the id.
+// Reads the log to find the earliest of `offsets`, if any, whose message really has the transaction id. The
+// index alone cannot tell, because its keys are hashes and can collide.
 Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
                       std::span<const std::uint64_t> offsets, machine::IdAnswer& answer) {
   if (offsets.empty()) return {};
@@ -51,8 +55,8 @@ Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
     const auto read = logs.hashes_at(log, lookup.pid, offset);
     if (!read && read.error().code != Errc::corrupt) return read.error();
 
-    // If the record is damaged, the matching key alone counts as a duplicate. The push then reads the
-    // original for its message id, and reports the damage to the client.
+    // If the log record is damaged, the matching hash in the index alone makes the pushed message a
+    // duplicate. The push then reads the original for its message id, and reports the damage to the client.
     answer.created_at = std::numeric_limits<std::int64_t>::max();
     if (read) {
       const auto& append = *read;
@@ -85,7 +89,8 @@ Status IdIndex::extend(std::int64_t until) {
   Status status = checked(add_to_filter(*chain_.runs().back()));
   if (!status) {
     const MutexLock lock(mutex_);
-    // The filter may lack keys of the new run. An unbuilt filter rules out nothing, which is safe.
+    // The Bloom filter may now lack keys of the new index file, so discard it. A filter that is not built
+    // rules out no id, which is safe.
     filters_ = {};
     filter_bytes_.reset();
   }
@@ -110,7 +115,8 @@ Status IdIndex::maintain() {
   if (damaged_.exchange(false)) chain_.clear();
   const Status compacted = checked(chain_.compact());
   publish_runs();
-  // The filter matters more than the merge, which may have failed for lack of space.
+  // Resize the Bloom filter even if merging the index files has failed, perhaps for lack of space. The filter
+  // matters more than the merge.
   const Status fitted = checked(fit_filter());
   return compacted ? fitted : compacted;
 }
@@ -128,8 +134,8 @@ Status IdIndex::fit_filter() {
   return (crowded && can_improve) || oversized ? rebuild_filter(bytes) : Status();
 }
 
-// Rebuilds the filter one shard at a time. Every shard, rebuilt or not, has all of its keys, so an error
-// leaves the filter correct.
+// Rebuilds the Bloom filter one shard at a time. Every shard, rebuilt or not, has all of its keys, so an
+// error leaves the filter correct.
 Status IdIndex::rebuild_filter(std::uint64_t bytes) {
   for (std::uint64_t shard = 0; shard < std::tuple_size_v<Filters>; ++shard) {
     if (cancelled_) return Error{Errc::busy, "this node is stopping"};
@@ -149,8 +155,8 @@ Status IdIndex::rebuild_filter(std::uint64_t bytes) {
   return {};
 }
 
-// Returns `status`, the result of reading runs. If it reports damage, marks the index so that maintain()
-// discards it.
+// Returns `status`, the result of reading the index's files. If it reports damage, marks the index so that
+// maintain() discards it.
 Status IdIndex::checked(Status status) {
   if (!status && status.error().code == Errc::corrupt && !damaged_.exchange(true))
     Logger(context_.log).warn("dedup_index_damaged", {{"reason", status.error().what}});

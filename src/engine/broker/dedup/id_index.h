@@ -39,25 +39,29 @@ class IdIndex final : public machine::EvictedIdFilter {
   // The objects that `context` refers to must outlive the index.
   explicit IdIndex(const ReplicaContext& context) : context_(context), chain_(context, cancelled_) {}
 
-  // Loads the runs. Until the first maintain(), the filter rules out nothing.
+  // Loads the index's files. Until the first maintain() builds the Bloom filter, every id has to be searched
+  // on disk.
   void open();
-  // Indexes the appends created before `until`. A checkpoint must include all of them. Errors: full, corrupt,
-  // unavailable, busy (cancelled); the call can be repeated.
+  // Indexes the transaction ids of the appends created before `until`. A checkpoint must already include all
+  // of these appends. Errors: full, corrupt, unavailable, busy (cancelled); the call can be repeated.
   Status extend(std::int64_t until);
-  // Discards a damaged index, merges and expires runs, and resizes the filter. Errors: as for extend().
+  // Discards a damaged index, merges the index's files, drops expired ids, and resizes the Bloom filter.
+  // Errors: as for extend().
   Status maintain();
   // Makes a running extend() or maintain() fail soon, and later calls too.
   void cancel() { cancelled_ = true; }
 
-  // Every id that a queue needs and that was appended before this log time is in the index.
+  // Returns the log time up to which the index is complete: it has every transaction id that was appended
+  // earlier and that a queue still needs.
   std::int64_t until_us() const;
-  // True until maintain() has run after damage was found.
+  // True from when damage is found in the index's files until the next maintain() discards them.
   bool damaged() const { return damaged_; }
 
   void select(Pid pid, BytesView hashes, std::int64_t before_us,
               std::vector<std::uint32_t>& out) const override;
-  // Adds an exact answer for each lookup. Blocks on the disk. Errors: busy (the index does not cover the
-  // evicted rows yet), corrupt, unavailable. The error texts are for clients; the cause is logged.
+  // Searches the index for each transaction id in `lookups`, and adds an exact answer for it. Blocks on the
+  // disk. Errors: busy (the index does not yet cover the rows that were evicted from memory), corrupt,
+  // unavailable. The error texts are for clients; the cause is logged.
   Status look_up(std::span<const machine::IdLookup> lookups, machine::IdAnswers& answers);
 
   struct Stats {
@@ -66,7 +70,8 @@ class IdIndex final : public machine::EvictedIdFilter {
   Stats stats() const;
 
  private:
-  // The filter is split by the top bits of the key, so that it can be rebuilt a part at a time.
+  // The Bloom filter is split into shards by the top bits of the key, so that it can be rebuilt one shard at
+  // a time.
   static constexpr unsigned kShardShift = 58;
   using Filters = std::array<IdFilter, 1U << (64 - kShardShift)>;
 
@@ -80,14 +85,16 @@ class IdIndex final : public machine::EvictedIdFilter {
   const ReplicaContext context_;
   std::atomic<bool> cancelled_{false}, damaged_{false};
   std::atomic<std::uint64_t> lookups_{0};
-  std::atomic<std::int64_t> warn_at_us_{INT64_MIN};  // when the next failed lookup is logged
+  // Failed lookups are not logged before this monotonic time.
+  std::atomic<std::int64_t> warn_at_us_{INT64_MIN};
   RunChain chain_;
-  std::uint64_t filter_keys_ = 0;  // keys in the filter, including those that have expired since
-  // The size that the filter was built for. Empty if the filter is not built.
+  std::uint64_t filter_keys_ = 0;  // keys added to the Bloom filter, including those that have expired since
+  // The size that the Bloom filter was built for. Empty if the filter is not built.
   std::optional<std::uint64_t> filter_bytes_;
 
-  mutable Mutex mutex_;             // never held across I/O
-  IdRuns runs_ GUARDED_BY(mutex_);  // the filters have all of their keys
+  mutable Mutex mutex_;  // never held across I/O
+  // The index files that lookups search. All of their keys are in `filters_`.
+  IdRuns runs_ GUARDED_BY(mutex_);
   std::int64_t until_us_ GUARDED_BY(mutex_) = 0;
   Filters filters_ GUARDED_BY(mutex_);
 };

@@ -14,8 +14,8 @@ Status IdReader::read() {
   return evicted ? read_log(*evicted) : Status();
 }
 
-// Collects ids from the append rows of the next partitions. If it reaches a partition whose next appends may
-// be evicted, it stops and returns the range that must be read from the log.
+// Collects transaction ids from the in-memory append rows of the next partitions. If it reaches a partition
+// whose next rows may be evicted, it stops and returns the offset range that must be read from the log.
 std::optional<IdReader::Evicted> IdReader::read_rows() {
   const auto view = context_.store.read();
   const std::int64_t evicted_before = machine::evicted_before_us(view);
@@ -42,7 +42,8 @@ std::optional<IdReader::Evicted> IdReader::read_rows() {
   return std::nullopt;
 }
 
-// Returns nullopt if the run needs no id of the partition.
+// Returns the log time from which the partition's transaction ids belong in the new index file, or nullopt if
+// none of them do.
 std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& partition, LogId queue) const {
   const auto cutoff = cutoffs_.find(static_cast<QueueTag>(queue.value));
   if (cutoff == cutoffs_.end()) return std::nullopt;
@@ -50,7 +51,8 @@ std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& pa
   return partition.last_created_at >= since_us ? std::optional(since_us) : std::nullopt;
 }
 
-// Returns false if the partition has more ids or rows than fit in this call.
+// Collects transaction ids from the append rows of the current partition. Returns false if the partition has
+// more ids or rows than fit in this call.
 bool IdReader::read_appends(const store::View& view, LogId queue) {
   const std::size_t ids_max = context_.settings.bounds.indexed_ids;
   for (std::size_t rows = 0; rows < ids_max && entries_.size() < ids_max; ++rows) {

@@ -10,28 +10,31 @@
 
 namespace queen::broker {
 
-// Reads in the order of pids and offsets. Rows may be evicted between any two calls. Use it on one thread,
-// without the store lock.
+// Reads the transaction ids for a new file of the deduplication index, in the order of partition ids and
+// offsets. Append rows may be evicted from memory between any two calls. Use it on one thread, without the
+// store lock.
 class IdReader {
  public:
-  // Reads the ids that were appended in the run's interval of log time and that a queue still needs. All
-  // appends of that interval must have been applied. The arguments must outlive the reader.
+  // Reads the transaction ids that were appended in the interval of log time that `run` gives, and that a
+  // queue still needs. All appends of that interval must have been applied. The arguments must outlive the
+  // reader.
   IdReader(const ReplicaContext& context, const RunInfo& run)
       : context_(context), run_(run), cutoffs_(id_cutoffs(context)) {}
 
-  // Replaces entries() with the next ones, which may be none. Blocks on the disk, but not while it holds the
-  // store's lock. A damaged record is logged and skipped. Errors: corrupt or unavailable if a log's index
-  // cannot be read; unavailable while a record waits for its repair.
+  // Replaces entries() with the next transaction ids, which may be none. Blocks on the disk, but not while it
+  // holds the store's lock. A damaged log record is logged and skipped. Errors: corrupt or unavailable if a
+  // log's index cannot be read; unavailable while a record waits for its repair.
   Status read();
   std::span<const IdEntry> entries() const { return entries_; }
   bool done() const { return done_; }
 
  private:
-  // The part of the current partition that only the log has.
+  // An offset range of the current partition whose rows were evicted from memory, so that only the log has
+  // its transaction ids.
   struct Evicted {
     LogId queue;
     std::int64_t since_us = 0;
-    std::uint64_t end = 0;  // offset, exclusive
+    std::uint64_t end = 0;  // the offset after the range's last message
   };
 
   std::optional<Evicted> read_rows();

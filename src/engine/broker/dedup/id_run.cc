@@ -19,22 +19,24 @@ constexpr std::size_t kPageChecksumAt = kRunPageBytes - sizeof(std::uint64_t);
 constexpr std::size_t kRunTailBytes = 12;  // the footer's length and checksum
 constexpr std::size_t kFooterBytesMax = 1 << 20;
 constexpr std::size_t kRunBufferBytes = 64 * kRunPageBytes;
-// A run is synced after every so many bytes, because a single sync of a large run would delay the syncs of
-// the logs.
+// An index file is synced after every so many bytes, because a single sync of a large file would delay the
+// syncs of the logs.
 constexpr std::uint64_t kRunSyncBytes = 32 * kRunBufferBytes;
-// A search switches to bisection after this many steps of interpolation, which makes no progress if many
-// entries have the same key.
+// A search in an index file switches to bisection after this many steps of interpolation, which makes no
+// progress if many entries have the same key.
 constexpr int kInterpolationsMax = 6;
-// The fences of a run take at most 32 KiB of memory. A run of 1 GiB has one fence for every 64 pages.
+// The most fences (first keys of evenly spaced pages) of an index file, which take 32 KiB of memory. A file
+// of 1 GiB has one fence for every 64 pages.
 constexpr std::uint64_t kFencesMax = 4096;
 
-// Returns the number of pages from one fence to the next.
+// Returns the number of pages from one fence (a page whose first key is kept in memory) to the next, in a
+// file of `pages` pages.
 std::uint64_t fence_stride(std::uint64_t pages) {
   return std::bit_ceil((pages + kFencesMax - 1) / kFencesMax);
 }
 
-// The checksum depends on the run's salt and the page number. It therefore detects an intact page of another
-// run or position, which a lost or misdirected write can leave behind.
+// The checksum of a page depends on the file's salt and the page number. It therefore detects an intact page
+// of another file or position, which a lost or misdirected write can leave behind.
 std::uint64_t page_checksum(const RunInfo& info, std::uint64_t page, const char* bytes) {
   return xxh3_64({bytes, kPageChecksumAt}, info.salt + page);
 }
@@ -88,7 +90,8 @@ Result<Bytes> read_footer(disk::File& file, const std::string& path, std::uint64
   return footer;
 }
 
-// The keys of one block have similar high bits, so the bit positions are taken from a product of all bits.
+// Returns the bit that `key` sets in one word of its Bloom filter block. The keys of one block have similar
+// high bits, so the position is taken from a product that mixes all bits of the key.
 std::uint64_t filter_bit(std::uint64_t key, std::size_t word) {
   return std::uint64_t{1} << ((key * 0x9E3779B97F4A7C15ULL) >> (16 + 6 * word) & 63);
 }
@@ -175,7 +178,8 @@ void RunCursor::load(std::uint64_t page, std::uint64_t count) {
   next_page_ = std::min(page + count, run_->pages_);
 }
 
-// Keys are uniform, so interpolation finds the page between two fences (Perl, Itai and Avni, 1978).
+// Keys are uniform hashes, so interpolation search (Perl, Itai and Avni, 1978) finds the key's page between
+// the two nearest pages whose first keys are kept in memory.
 void RunCursor::seek(std::uint64_t key) {
   auto [low, high, low_key, high_key] = run_->range_of(key);
   for (int step = 0; low < high; ++step) {
@@ -215,7 +219,8 @@ void RunWriter::add(const IdEntry& entry) {
   if (++entries_ % kEntriesPerPage == 0) close_page();
 }
 
-// The size of the run is not known in advance, so every second fence is dropped when the stride doubles.
+// Keeps the first key of evenly spaced pages (the fences) for searches. The size of the file is not known in
+// advance, so when there are kFencesMax fences, every second one is dropped and the spacing doubles.
 void RunWriter::add_fence(std::uint64_t page, std::uint64_t key) {
   if (page % fence_stride(page + 1) != 0) return;
   auto& fences = info_.fences;

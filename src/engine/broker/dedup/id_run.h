@@ -19,9 +19,9 @@ namespace queen::broker {
 // Keys must be uniform in their low 58 bits. Not thread-safe.
 class IdFilter {
  public:
-  // A filter without memory, which may contain every key.
+  // Creates a Bloom filter without memory, for which may_contain() is always true.
   IdFilter() = default;
-  // An empty filter of about `bytes`, and at least one block.
+  // Creates an empty Bloom filter of about `bytes`, and of at least one cache line.
   explicit IdFilter(std::uint64_t bytes);
 
   void add(std::uint64_t key);
@@ -33,20 +33,21 @@ class IdFilter {
   struct alignas(64) Block {
     std::array<std::uint64_t, 8> words{};
   };
-  // Uses bits 26 to 57, so that ascending keys with the same top bits are added in memory order.
+  // Returns the Bloom filter's block (cache line) for a key. Uses bits 26 to 57, so that ascending keys with
+  // the same top bits are added in memory order.
   std::size_t block_of(std::uint64_t key) const { return ((key << 6 >> 32) * blocks_.size()) >> 32; }
 
   std::vector<Block> blocks_;
 };
 
-// The low bits of a queue id. An entry's tag selects the deduplication window that decides how long the entry
-// is kept.
+// The low 16 bits of a queue id. Each entry of the deduplication index has one, which selects the queue's
+// deduplication window and so decides how long the entry is kept.
 using QueueTag = std::uint16_t;
 
 struct IdEntry {
   static constexpr unsigned kOffsetBits = 48;
-  std::uint64_t key = 0;    // a hash of the partition and the id
-  std::uint64_t place = 0;  // the queue's tag, then the message's offset
+  std::uint64_t key = 0;    // a hash of the partition id and the transaction id
+  std::uint64_t place = 0;  // the QueueTag in the high 16 bits, and the message's offset in the low 48
 
   static IdEntry of(std::uint64_t key, QueueTag tag, std::uint64_t offset);
   QueueTag tag() const { return static_cast<QueueTag>(place >> kOffsetBits); }
@@ -54,16 +55,18 @@ struct IdEntry {
 };
 
 struct RunInfo {
-  std::uint64_t seed = 0;                         // the seed of the hash that gives the keys
-  std::int64_t from_us = 0, until_us = 0;         // covers the appends created in [from_us, until_us)
-  std::uint64_t salt = 0;                         // the seed of the page checksums; differs between files
-  std::map<QueueTag, std::uint64_t> counts = {};  // the number of entries with each tag
-  // The first keys of evenly spaced pages, where searches start.
+  std::uint64_t seed = 0;                  // the seed of the hash that turns transaction ids into keys
+  std::int64_t from_us = 0, until_us = 0;  // the file covers the appends created in [from_us, until_us)
+  std::uint64_t salt = 0;                  // the seed of the page checksums; differs between files
+  // The number of entries in the file for each QueueTag (the low bits of a queue id).
+  std::map<QueueTag, std::uint64_t> counts = {};
+  // The first keys of evenly spaced pages of the file. They are kept in memory, and narrow a search to the
+  // pages between two of them.
   std::vector<std::uint64_t> fences = {};
 };
 
-// Keeps its file open, so it can be read after the file was removed. Thread-safe. Reads block and verify
-// checksums. Errors: corrupt, unavailable.
+// One sorted, immutable file of the deduplication index. It stays open, so it can be read after it was
+// removed. Thread-safe. Reads block and verify checksums. Errors: corrupt, unavailable.
 class IdRun {
  public:
   static Result<std::shared_ptr<const IdRun>> open(disk::Disk& disk, const std::string& path);
@@ -89,16 +92,16 @@ class IdRun {
   RunInfo info_;
   std::uint64_t entries_ = 0, pages_ = 0;
 };
-// Shared between the index and the lookups that are in progress.
+// Files of the deduplication index. They are shared between the index and the lookups that are in progress.
 using IdRuns = std::vector<std::shared_ptr<const IdRun>>;
 
-// Reads a run in ascending order. `run` must outlive the cursor.
+// Reads a file of the deduplication index in ascending order of keys. `run` must outlive the cursor.
 class RunCursor {
  public:
   // Starts at the first entry whose key is at least `key`. Usually reads one page to find it.
   explicit RunCursor(const IdRun& run, std::uint64_t key = 0);
 
-  // False at the end and after an error.
+  // Returns false once the cursor has passed the last entry, and after a read error.
   bool valid() const { return next_ < entries_.size(); }
   const IdEntry& entry() const { return entries_[next_]; }
   void advance() {
@@ -118,12 +121,14 @@ class RunCursor {
   Status status_;
 };
 
-// Writes a run. Blocks. Errors: full, unavailable; the file is then left for the caller to remove.
+// Writes a file of the deduplication index. Calls block. Errors: full, unavailable; the file is then left for
+// the caller to remove.
 class RunWriter {
  public:
   RunWriter(disk::Disk& disk, const std::string& path, RunInfo info);
 
-  // Keys must not decrease. An error is kept for finish().
+  // Appends an entry, whose key must not be below the previous one. A write error is returned later, by
+  // finish().
   void add(const IdEntry& entry);
   // The contents of the file are durable on return.
   Status finish();
@@ -135,7 +140,7 @@ class RunWriter {
 
   RunInfo info_;
   Result<std::unique_ptr<disk::File>> file_;  // holds the first error instead of the file once a write fails
-  std::vector<std::uint64_t> counts_;         // by tag
+  std::vector<std::uint64_t> counts_;         // the number of entries written, indexed by QueueTag
   Bytes buffer_;
   std::uint64_t entries_ = 0, written_bytes_ = 0;
 };

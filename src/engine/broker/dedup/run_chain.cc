@@ -15,7 +15,8 @@
 namespace queen::broker {
 namespace {
 
-// A run is merged with the newer ones once they are this many times as large.
+// A file of the deduplication index is merged with all newer ones once they together have this many times its
+// entries.
 constexpr std::uint64_t kMergeRatio = 3;
 
 Error indexing_cancelled() {
@@ -34,7 +35,8 @@ std::uint64_t needed_entries(const IdRun& run, const IdCutoffs& cutoffs) {
   return needed;
 }
 
-// Returns the range of runs to merge next, as its first index and its length. The length is 0 if none is due.
+// Returns the range of index files in `runs` to merge next, as its first position and its length. The length
+// is 0 if no merge is due.
 std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutoffs& cutoffs,
                                                std::uint64_t entries_max) {
   for (std::size_t i = 0; i < runs.size(); ++i) {
@@ -52,7 +54,7 @@ std::pair<std::size_t, std::size_t> next_merge(const IdRuns& runs, const IdCutof
   return {first, runs.size() - first};
 }
 
-// One input of a merge.
+// The read position in one of the index files that are being merged.
 struct MergeInput {
   RunCursor cursor;
   const RunInfo* run;
@@ -95,7 +97,8 @@ void RunChain::open() {
     if (!file.name.ends_with(".ids")) continue;
     auto run = IdRun::open(context_.disk, directory_ + "/" + file.name);
     if (!run) Logger(context_.log).warn("dedup_run_dropped", {{"reason", run.error().what}});
-    // A run from beyond the applied state belongs to a history that this directory no longer has.
+    // Ignore an index file that reaches beyond the last applied entry. It describes appends that this data
+    // directory no longer has.
     if (run && (*run)->info().until_us <= applied_us + 1) found.push_back(std::move(*run));
   }
 
@@ -107,8 +110,8 @@ void RunChain::open() {
   remove_unused_files();
 }
 
-// This is an external merge sort: the ids are sorted in parts that fit in memory, and the parts are merged
-// into one run.
+// This is an external merge sort: the transaction ids are sorted in parts that fit in memory, and the parts
+// are merged into one index file.
 Status RunChain::extend(std::int64_t until) {
   const RunInfo info{.seed = seed_, .from_us = until_us(), .until_us = until};
   SortBuffer entries;
@@ -171,8 +174,8 @@ Status RunChain::compact() {
   }
 }
 
-// Merges `inputs` into a temporary run, without the entries that `cutoffs` no longer needs. If `cutoffs` is
-// null, all entries are kept.
+// Merges the index files `inputs` into a temporary file, without the entries that are older than their
+// queue's time in `cutoffs`. If `cutoffs` is null, all entries are kept.
 RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
   return write({seed_, inputs.front()->info().from_us, inputs.back()->info().until_us},
                [&](RunWriter& writer) -> Status {
@@ -184,10 +187,11 @@ RunChain::RunResult RunChain::merge(Inputs inputs, const IdCutoffs* cutoffs) {
                });
 }
 
-// Writes a run with the entries that `fill` adds to a temporary file, and opens it.
+// Writes a temporary index file with the entries that `fill` adds, and opens it.
 RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(RunWriter&)>& fill) {
   const std::string path = fmt::format("{}/{}.tmp", directory_, temporaries_++);
-  // The names repeat after a restart, so the salt also depends on the time.
+  // The names of temporary files repeat after a restart, so the salt of the page checksums also depends on
+  // the time.
   info.salt = xxh3_64(path, seed_ + static_cast<std::uint64_t>(context_.clock.wall_us()));
   RunWriter writer(context_.disk, path, std::move(info));
   Status status = fill(writer);
@@ -196,8 +200,8 @@ RunChain::RunResult RunChain::write(RunInfo info, const std::function<Status(Run
   return IdRun::open(context_.disk, path);
 }
 
-// Gives a temporary run its final name. The directory is synced, so that the name is durable before the
-// caller removes the runs that this one replaces.
+// Gives a temporary index file its final name. The directory is synced, so that the name is durable before
+// the caller removes the files that this one replaces.
 RunChain::RunResult RunChain::publish(const IdRun& temporary) {
   const std::string path =
       fmt::format("{}/{}-{}.ids", directory_, temporary.info().from_us, temporary.info().until_us);
@@ -222,7 +226,8 @@ void RunChain::remove_unused_files() {
 
 IdCutoffs id_cutoffs(const ReplicaContext& context) {
   // The time is read before the queues. Otherwise a later time could be combined with the old value of a
-  // window that is enlarged during the scan, and the cutoff would drop ids that are still needed.
+  // deduplication window that is enlarged during the scan, and transaction ids that are still needed would be
+  // dropped.
   const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
   query::each_row(

@@ -15,33 +15,36 @@
 
 namespace queen::broker {
 
-// For each tag, the log time from which a queue with that tag needs its ids. No ids are needed for a tag that
-// is missing.
+// For each QueueTag (the low bits of a queue id), the log time from which a queue with that tag still needs
+// its transaction ids for deduplication. No ids are needed for a tag that is missing.
 using IdCutoffs = std::map<QueueTag, std::int64_t>;
-// Returns the cutoffs of all queues. Ids are kept for the queue's deduplication window, and at least for
-// QUEEN_RAFT_TXN_WINDOW_MIN_S. Takes the store's read lock.
+// Returns for all queues the log time from which their transaction ids must be kept. Ids are kept for the
+// queue's deduplication window, and at least for QUEEN_RAFT_TXN_WINDOW_MIN_S. Takes the store's read lock.
 IdCutoffs id_cutoffs(const ReplicaContext& context);
 
-// Returns the key of a 16-byte transaction id hash. The seed keeps clients from choosing keys.
+// Returns the 64-bit key in the deduplication index for a partition and a 16-byte transaction id hash. The
+// seed keeps clients from choosing keys.
 std::uint64_t id_key(std::uint64_t seed, Pid pid, BytesView hash);
 
-// Use it on one thread at a time. Calls block. After an error (full, corrupt, unavailable), the chain is
-// valid and covers what it did before.
+// The sorted files (runs) of the deduplication index, which cover log time from 0 without a gap. Use it on
+// one thread at a time. Calls block. After an error (full, corrupt, unavailable), the files are valid and
+// cover what they did before.
 class RunChain {
  public:
   // Both arguments must outlive the chain. Once `cancelled` is set, calls fail soon.
   RunChain(const ReplicaContext& context, const std::atomic<bool>& cancelled);
 
-  // Loads the longest chain of valid runs that does not reach beyond the applied state, and removes all other
-  // files.
+  // Loads the longest sequence of valid index files that covers log time from 0 without a gap and does not
+  // reach beyond the last applied entry. Removes all other files.
   void open();
-  // Adds a run for the appends from until_us() to `until`. A checkpoint must include all of them.
+  // Adds an index file for the appends from until_us() to `until`. A checkpoint must already include all of
+  // these appends.
   Status extend(std::int64_t until);
-  // Merges runs, and drops the entries that no queue needs.
+  // Merges index files, and drops the transaction ids that no queue needs any more.
   Status compact();
   void clear();
 
-  const IdRuns& runs() const { return runs_; }  // oldest first
+  const IdRuns& runs() const { return runs_; }  // the index files, oldest first
   std::uint64_t seed() const { return seed_; }
   std::int64_t until_us() const { return runs_.empty() ? 0 : runs_.back()->info().until_us; }
 

@@ -58,7 +58,8 @@ std::shared_ptr<std::atomic<std::int64_t>> ephemeral_account(Broker& broker, con
   return {account, &account->ephemeral_bytes};
 }
 
-// The memory of one large batch.
+// Reserves memory for one large batch of messages that a pop of an ephemeral queue returns, until it is
+// destroyed.
 struct BatchReservation {
   BatchReservation(Executor& executor, Admission::Permit granted)
       : timers(executor), permit(std::move(granted)) {}
@@ -147,8 +148,8 @@ EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executo
                           });
 }
 
-// Returns an error if this node has no leader and a problem that keeps it out of the cluster. No other node
-// would look for messages that were pushed here.
+// Returns an error if this node has no leader and a problem that keeps it out of the cluster. Pushes to
+// ephemeral queues are then refused, because no other node would look for their messages here.
 std::optional<RequestError> EphemeralQueues::check_member() const {
   if (broker_.cluster()->replication().leader().id.value != 0) return std::nullopt;
   replica::ClusterStatus status = broker_.cluster()->replication().status();
@@ -170,8 +171,8 @@ Task<RequestResult<std::uint64_t>> EphemeralQueues::push(ephemeral::PushCall cal
   co_return result.count;
 }
 
-// A small batch takes one call to the engine. A large one takes two: the first reports its size, and the
-// second takes it once this node has reserved the memory (see ephemeral::Batch).
+// Popping a small batch of messages takes one call to the ephemeral engine. A large one takes two: the first
+// reports its size, and the second takes it once this node has reserved the memory (see ephemeral::Batch).
 Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::PopRequest request,
                                                                   ephemeral::TenantQuota max,
                                                                   std::stop_token stop) {
@@ -191,14 +192,14 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
       break;
     }
 
-    // Continue in a new task. A pop with a reservation wakes the next waiter of its group, and on this stack
-    // that could recurse once for each waiter.
+    // Continue in a new task. A pop that has reserved memory for its messages wakes the next waiting pop of
+    // its group, and on this stack that could recurse once for each waiting pop.
     if (request.wait_until_us) co_await resume_on(timers_);
     reservation = co_await reserve(result.batch.bytes_to_reserve);
     if (reservation)
       request.reserved_bytes = result.batch.bytes_to_reserve;
     else if (may_wait())
-      co_await sleep_for(timers_, kBudgetPollUs);  // then start over, because the batch may become smaller
+      co_await sleep_for(timers_, kBudgetPollUs);  // no memory is free; the next pop's batch may be smaller
     else
       co_return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
   }
@@ -207,7 +208,8 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
 
 Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, ephemeral::TenantQuota max,
                                            std::stop_token stop) {
-  if (request.reserved_bytes > 0) request.wait_until_us.reset();  // never wait while holding a reservation
+  // A pop must not wait for messages while it has memory reserved.
+  if (request.reserved_bytes > 0) request.wait_until_us.reset();
   std::optional<std::stop_callback<UniqueFunction<void()>>> cancel;
   if (router_) {
     const auto declared = request.wait_until_us ? stored_declaration(broker_, request.name) : std::nullopt;
@@ -220,7 +222,9 @@ Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, epheme
 
   auto popped = co_await completion<ephemeral::PopResult>([&](auto done) {
     if (!request.wait_until_us) return void(engine_.pop(std::move(request), max, std::move(done)));
-    // The engine drops the callback of a cancelled pop, but its client may still wait for a response.
+    // The ephemeral engine drops the callback of a cancelled pop, but the client may still wait for a
+    // response. The callback is therefore shared with the cancellation handler, which responds with no
+    // messages.
     const auto shared = std::make_shared<decltype(done)>(std::move(done));
     const std::uint64_t id = engine_.pop(
         std::move(request), max, [shared](ephemeral::PopResult result) { (*shared)(std::move(result)); });
@@ -232,9 +236,11 @@ Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, epheme
   co_return ephemeral::result_of(std::move(popped));
 }
 
-// Returns null if there is no room.
+// Reserves memory for a large batch of popped messages, until the result is destroyed. Returns null if there
+// is no room.
 Task<std::shared_ptr<const void>> EphemeralQueues::reserve(std::uint64_t bytes) {
-  constexpr std::uint64_t kWaitingMax = 65'536;  // includes pops whose client has disconnected
+  // The most pops that may wait for memory, including those whose client has disconnected.
+  constexpr std::uint64_t kWaitingMax = 65'536;
   if (large_batches_.stats().waiting >= kWaitingMax) co_return nullptr;
   auto permit = co_await completion<std::optional<Admission::Permit>>(
       [&](auto done) { large_batches_.enter(bytes, std::move(done)); });
@@ -276,7 +282,8 @@ Task<void> EphemeralQueues::apply_declaration(ephemeral::QueueName name, store::
   if (router_) co_await change(reload);
 }
 
-// Loads a stored declaration into the engine, creating an empty queue if it is not in memory yet.
+// Loads an ephemeral queue's stored options into the in-memory engine, creating an empty queue if it is not
+// in memory yet.
 void EphemeralQueues::load(const ephemeral::QueueName& name, const store::EphemeralRow& row) {
   engine_.declare(name, declaration_of(row));
   // Do not recreate a queue that was deleted after its row was read.

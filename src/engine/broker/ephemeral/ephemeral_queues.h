@@ -22,39 +22,46 @@ namespace queen::broker {
 
 class Broker;
 
-// Conversions between a declaration and its row in the replicated state.
+// Conversions between the declaration (the options) of an ephemeral queue and its row in the replicated
+// state.
 ephemeral::Declaration declaration_of(const store::EphemeralRow& row);
 store::EphemeralRow row_of(const ephemeral::Declaration& declaration);
 
-// Returns why a call failed, if it did. Capacity: queue_full, ephemeral_quota_exceeded,
-// ephemeral_unavailable. Routing: owner_moved, ephemeral_unavailable, ephemeral_forward_failed (it may have
-// taken effect).
+// Returns why a call on an ephemeral queue failed, if it did. Errors of capacity: queue_full,
+// ephemeral_quota_exceeded, ephemeral_unavailable. Errors of routing to the partition's node: owner_moved,
+// ephemeral_unavailable, ephemeral_forward_failed (the call may have taken effect).
 std::optional<RequestError> error_of(const ephemeral::CallResult& result);
 
-// Thread-safe; must outlive its tasks. In a cluster they end on `timers`, otherwise on any thread.
+// Thread-safe; must outlive its tasks. In a cluster the tasks end on the executor `timers`, otherwise on any
+// thread.
 class EphemeralQueues {
  public:
   struct Options {
     ephemeral::Settings limits;
     NodeId node_id;
-    std::int64_t member_ttl_ms = 0;  // how long a silent node keeps its partitions
+    // How long a node that does not respond keeps its partitions of ephemeral queues.
+    std::int64_t member_ttl_ms = 0;
   };
-  // `broker`, `timers` and `random` must outlive it. In a cluster it starts to serve the other nodes.
+  // `broker`, `timers` and `random` must outlive this object. In a cluster, the constructor starts to serve
+  // the requests of other nodes.
   EphemeralQueues(Broker& broker, const Options& options, Executor& timers, Random& random,
                   std::shared_ptr<ResponseBudget> responses, const Logger& log);
 
   // The queues in this node's memory.
   ephemeral::Engine& engine() { return engine_; }
 
-  // Returns the number of messages. Errors: those of error_of(); no_leader if this node has left the cluster.
+  // Pushes to an ephemeral queue, and returns the number of messages pushed. Errors: those of error_of();
+  // no_leader if this node has left the cluster.
   Task<RequestResult<std::uint64_t>> push(ephemeral::PushCall call);
 
   struct Popped {
     std::vector<ephemeral::Message> messages{};
-    std::shared_ptr<const void> reservation{};  // of a large batch; keep it until the response is rendered
+    // The memory reserved for a large batch of messages. Keep it until the response is rendered.
+    std::shared_ptr<const void> reservation{};
   };
-  // `stop` ends the wait. Errors: those of error_of(); memory_pressure if the response budget has no room for
-  // the batch, of which nothing is then taken.
+  // Pops from an ephemeral queue. `stop` ends a wait for messages. Errors: those of error_of();
+  // memory_pressure if the memory budget for responses has no room for the messages, of which none is then
+  // taken.
   Task<RequestResult<Popped>> pop(ephemeral::PopRequest request, ephemeral::TenantQuota max,
                                   std::stop_token stop);
   Task<ephemeral::CallResult> ack(ephemeral::AckCall call);
@@ -62,15 +69,15 @@ class EphemeralQueues {
   UniqueFunction<void()> releaser(const ephemeral::PopRequest& request,
                                   const std::vector<ephemeral::Message>& messages);
 
-  // Makes a change on every node that serves ephemeral queues. After an error, some nodes may have made the
-  // change.
+  // Makes a change to an ephemeral queue on every node that serves such queues. After an error, some nodes
+  // may have made the change.
   Task<ephemeral::CallResult> change(ephemeral::QueueCall call);
-  // Applies a committed declaration. A node that cannot be reached reads the declaration from its store when
-  // the queue is next used.
+  // Applies the committed options (the declaration) of an ephemeral queue on every node. A node that cannot
+  // be reached reads them from its store when the queue is next used.
   Task<void> apply_declaration(ephemeral::QueueName name, store::EphemeralRow row);
 
-  // Like Engine::queues() and Engine::depth(), but these two also read the store, and include declared queues
-  // that are not in memory yet.
+  // queues() lists a tenant's ephemeral queues, and depth() reports the backlog of one. Both also read the
+  // store, and so include declared queues that are not in memory yet.
   std::vector<ephemeral::QueueView> queues(const std::string& tenant);
   std::optional<ephemeral::DepthView> depth(const ephemeral::QueueName& name, std::string_view group);
 
@@ -91,7 +98,8 @@ class EphemeralQueues {
   const std::shared_ptr<ResponseBudget> responses_;
   ephemeral::Engine engine_;
   std::shared_ptr<ephemeral::Router> router_;  // null on a single node
-  Admission large_batches_;                    // bounds the large batches that are being fetched and rendered
+  // Limits the memory of the large batches of popped messages that are being fetched and rendered.
+  Admission large_batches_;
   std::atomic<bool> stopping_{false};
 };
 

@@ -21,7 +21,8 @@ constexpr std::uint32_t kAcquireTries = 4;
 constexpr std::uint32_t kRenewTries = 2;
 constexpr std::uint32_t kPageRows = 1000;
 
-// Parses the slot number after the `#` of a key. Returns nullopt unless it is in canonical form.
+// Parses the slot number after the `#` in the KV key of a lock. Returns nullopt unless it is in range and has
+// no leading zero.
 std::optional<std::uint32_t> slot_of(std::string_view key) {
   const std::string_view digits = key.substr(key.find('#') + 1);
   const auto slot = to_number<std::uint32_t>(digits);
@@ -30,7 +31,8 @@ std::optional<std::uint32_t> slot_of(std::string_view key) {
   return slot;
 }
 
-// The parsed value of a slot's row. A value in any other format still occupies the slot, with no owner.
+// The parsed value of the KV row for one slot (one holder) of a lock. A value in any other format still
+// occupies the slot, with no owner.
 struct SlotValue {
   std::optional<std::string> owner;
   std::optional<std::int64_t> since;
@@ -56,8 +58,8 @@ LockPermit permit_of(std::uint32_t slot, const KvFound& row) {
           row.updated_at, row.expires_at};
 }
 
-// Returns the value that a renewal writes: the row's current value, to which the first renewal adds the time
-// of acquisition as `since`.
+// Returns the KV value that the renewal of a lock writes: the row's current value, to which the first renewal
+// adds the time of acquisition as `since`.
 std::string renewed_value(const KvFound& row) {
   const SlotValue parsed = value_of(row);
   if (parsed.since || !parsed.is_object) return row.value;
@@ -124,7 +126,8 @@ Task<LockResult> acquire_any_slot(LockBatch::Request& kv, const LockOp& lock, Ra
 
   for (std::uint32_t tries = 1;; ++tries) {
     const KvOpOutcome read = co_await run_in_batch(kv, get_slots);
-    // A slot that a truncated read leaves out counts as held.
+    // The holder of each slot of the semaphore, or nullopt if the slot is free. A slot that a truncated KV
+    // read leaves out counts as held.
     std::vector<std::optional<LockPermit>> slots;
     for (std::uint32_t slot = 0; slot < lock.limit; ++slot) slots.emplace_back(std::in_place)->slot = slot;
     for (const std::string& missing : read.missing) slots.at(*slot_of(missing)).reset();
@@ -188,7 +191,8 @@ Task<LockResult> run_lock_op(LockBatch::Request& kv, const LockOp& lock, Random&
   if (lock.kind == LockKind::get) return list_holders(kv, lock);
   if (lock.kind == LockKind::renew) return renew_lock(kv, lock);
   if (lock.kind == LockKind::release) return release_lock(kv, lock);
-  // With one slot no read is needed: the conditional write decides.
+  // A lock with one slot is acquired without a read, by a conditional write. A semaphore first reads its
+  // slots to find a free one.
   return lock.limit == 1 ? acquire_slot(kv, lock, 0) : acquire_any_slot(kv, lock, random);
 }
 
@@ -205,8 +209,8 @@ LockBatch::LockBatch(std::vector<LockOp> ops, Random& random)
           [this, i](LockResult result) { results_[i] = std::move(result); });
 }
 
-// While any operation waits for a read, only the reads are sent. The writes that follow them can then share
-// one command.
+// While any lock operation waits for a KV read, only the reads are sent. The writes that follow them can then
+// share one command.
 std::optional<machine::KvCommand> LockBatch::next_command() {
   const bool writes =
       std::ranges::none_of(requests_, [](const Request& one) { return one.done && !one.writes; });

@@ -11,30 +11,30 @@
 
 namespace queen::broker {
 
-inline constexpr std::uint32_t kLockSlotsMax = 1024;  // holders of one lock
+inline constexpr std::uint32_t kLockSlotsMax = 1024;  // the most holders of one semaphore
 
 enum class LockKind : std::uint8_t { acquire, renew, release, get };
 struct LockOp {
   LockKind kind = LockKind::get;
   std::string name;
-  std::int64_t ttl_seconds = 0;      // acquire, renew
-  std::optional<std::string> owner;  // acquire, renew
-  std::uint32_t limit = 1;           // acquire: total permits, 1..1024
-  std::uint64_t token = 0;           // renew, release
-  std::uint32_t slot = 0;            // renew, release: 0..1023
+  std::int64_t ttl_seconds = 0;      // how long the lock is held; used by acquire and renew
+  std::optional<std::string> owner;  // names the holder; used by acquire and renew
+  std::uint32_t limit = 1;           // how many may hold the lock at once, 1..1024; used by acquire
+  std::uint64_t token = 0;           // the holder's fencing token; used by renew and release
+  std::uint32_t slot = 0;            // the holder's slot in the semaphore, 0..1023; used by renew and release
 };
 
-// A held permit, stored as an unexpired KV row.
+// One holder's share of a lock or semaphore, stored as an unexpired KV row.
 struct LockPermit {
   std::uint32_t slot = 0;
   std::optional<std::string> owner;
-  std::uint64_t token = 0;  // 0: not known
+  std::uint64_t token = 0;  // the fencing token; 0 if it is not known
   std::int64_t since = 0, renewed_at = 0;
   std::optional<std::int64_t> expires_at;
 };
 
 struct LockResult {
-  bool success = false;  // acquired, renewed or released
+  bool success = false;  // the lock was acquired, renewed or released as requested
   bool already = false;  // the owner held the lock before this acquire
   std::uint32_t slot = 0;
   std::uint64_t token = 0;  // the fencing token
@@ -42,7 +42,8 @@ struct LockResult {
   std::vector<LockPermit> holders{};
 };
 
-// The KV key of a slot, in machine::kLocksNamespace.
+// Returns the KV key, in machine::kLocksNamespace, of one slot of the lock `name`. Each holder of a lock has
+// a slot.
 std::string lock_key(std::string_view name, std::uint32_t slot);
 
 // Runs lock operations side by side, so that their KV operations share commands. The caller runs each
@@ -53,12 +54,14 @@ class LockBatch {
   LockBatch(std::vector<LockOp> ops, Random& random);
   LockBatch(LockBatch&&) = delete;
 
-  // Returns nullopt once every operation has its result.
+  // Returns the next KV command that the lock operations need, or nullopt once every operation has its
+  // result.
   std::optional<machine::KvCommand> next_command();
   void on_outcome(const machine::KvOutcome& outcome);
 
   const std::vector<LockOp>& ops() const { return ops_; }
-  const std::vector<LockResult>& results() const { return results_; }  // aligned with ops()
+  // Returns the result of each lock operation, in the order of ops().
+  const std::vector<LockResult>& results() const { return results_; }
   // Returns true if a completed operation created a KV row.
   bool added_row() const;
 
@@ -72,7 +75,7 @@ class LockBatch {
  private:
   const std::vector<LockOp> ops_;
   std::vector<LockResult> results_;
-  std::vector<Request> requests_;  // aligned with ops_
+  std::vector<Request> requests_;  // the pending KV operation of each lock operation in ops_
   std::vector<std::size_t> sent_;  // the indexes of the requests in the last command
 };
 

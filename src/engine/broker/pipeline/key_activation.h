@@ -6,8 +6,8 @@
 
 namespace queen::broker {
 
-// Records in the replicated state that this node's key is in use, unless that is already recorded. `keys`
-// must have a cipher, and is borrowed until the task ends, which may be on any thread. Errors:
+// Records in the replicated state that this node's encryption key is in use, unless that is already recorded.
+// `keys` must have a cipher, and is borrowed until the task ends, which may be on any thread. Errors:
 // encryption_key_missing; those of `submit`.
 Task<RequestResult<void>> activate_key(const query::EncryptionKeys& keys, Submit submit, Uuid request_id);
 

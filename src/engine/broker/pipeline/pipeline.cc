@@ -8,7 +8,8 @@
 namespace queen::broker {
 namespace {
 
-// The commit of a Kafka transaction adds no data, but its entry is a copy of all that is staged.
+// Returns whether the command commits a Kafka transaction that has records. Such a commit adds no data, but
+// its log entry is a copy of all of the transaction's records.
 bool commits_staged(const machine::Command& command) {
   const auto* step = std::get_if<machine::ProducerCommand>(&command.body);
   return step != nullptr && step->commit_bytes > 0;
@@ -80,7 +81,8 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Execu
   // Boot has replayed the entries after the checkpoint, so tell the checkpointer which logs they touched.
   for (const auto& [log, tail] : context_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
-  // The loop above went by log, not by index, so the index that it reported last need not be the highest.
+  // Report the last replayed entry once more. The loop above reported entries log by log, so the index that
+  // it reported last need not be the highest.
   checkpointer_.applied(recovered.last, {}, 0);
   sequencer_.start(next, replica::local_replicator());
 }
@@ -131,7 +133,8 @@ void Pipeline::stop() {
   threads.writer->stop();
   threads.syncer->stop();
   threads.admin_readers->stop();
-  threads.readers->stop();  // after the sequencer, whose last responses may read messages
+  // The reader threads stop after the sequencer, because its last responses may read messages.
+  threads.readers->stop();
   threads.apply->stop();
   threads.checkpoint->stop();
 }

@@ -15,7 +15,7 @@ namespace queen::broker {
 // Thread-safe, except for start(), stop() and close().
 class Pipeline {
  public:
-  // See Sequencer::Hooks.
+  // Callbacks for planning, applying and changes of leadership; see Sequencer::Hooks.
   struct Hooks {
     std::function<bool(std::span<const Pending>)> planning;
     Applier::Hooks apply;
@@ -23,7 +23,8 @@ class Pipeline {
   };
   Pipeline(const ReplicaContext& context, Hooks hooks);
 
-  // Accepts commands from now on, continuing the log where recovery ended. For `stages`, see ReplicaThreads.
+  // Accepts commands from now on, continuing the log where recovery ended. `stages` supplies the executors
+  // that a request passes through; see ReplicaThreads.
   void start(const OpenedStorage& recovered, Executors& executors, Executors& stages);
 
   // Submits a command, in a cluster to the leader. A command that grows the data fails with `storage_full` or
@@ -42,7 +43,7 @@ class Pipeline {
 
   // Returns the replica's gauges, except for `waiting_pops`, which the pipeline does not know.
   ReplicaGauges gauges() const;
-  // Returns log time minus this node's wall time.
+  // Returns log time (the clock that stamps entries) minus this node's wall time.
   std::int64_t log_time_offset_us() const;
   // Returns the highest index that neither recovery nor another node needs from the logs.
   EntryIndex reclamation_floor() const {

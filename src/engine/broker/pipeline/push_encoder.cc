@@ -18,10 +18,11 @@ namespace {
 class MessageIds {
  public:
   MessageIds(std::int64_t wall_us, Random& random) : random_(random), next_(make_uuid_v7(wall_us, random)) {
-    const std::int64_t fraction = (wall_us % 1000 + 1000) % 1000 * 4096 / 1000;  // of a millisecond, 12 bits
+    // The time within the current millisecond, scaled to 12 bits.
+    const std::int64_t fraction = (wall_us % 1000 + 1000) % 1000 * 4096 / 1000;
     next_.bytes[6] = static_cast<std::uint8_t>(0x70 | fraction >> 8);
     next_.bytes[7] = static_cast<std::uint8_t>(fraction & 0xFF);
-    next_.bytes[8] &= 0x9F;  // clears a high random bit, so that the increments cannot overflow
+    next_.bytes[8] &= 0x9F;  // clears a high random bit of the UUID, so that next() cannot overflow
   }
   Uuid next() {
     const Uuid id = next_;
@@ -39,7 +40,8 @@ class MessageIds {
   Uuid next_;
 };
 
-// Groups and measures the items first, so that one buffer of the exact size takes all batches.
+// Encodes the items of a push as one batch for each partition. It groups and measures the items first, so
+// that one buffer of the exact size takes all batches.
 class PushEncoder {
  public:
   PushEncoder(std::span<const PushItem> items, const EncodeOptions& options)
@@ -66,11 +68,12 @@ class PushEncoder {
  private:
   struct Layout {
     const PushItem* first = nullptr;
-    bool new_queue = false;  // the previous batch has another queue
+    bool new_queue = false;  // this batch is the first, or the previous batch is for another queue
     bool encrypted = false;
     std::uint32_t items = 0;
     std::size_t frame_bytes = 0;
-    char *hashes = nullptr, *frames = nullptr;  // in the buffer
+    // Where the batch's transaction id hashes and encoded messages go in the shared buffer.
+    char *hashes = nullptr, *frames = nullptr;
   };
 
   static bool same_partition(const PushItem& a, const PushItem& b) {
@@ -100,7 +103,8 @@ class PushEncoder {
     bytes_ += item.partition.size() + (new_queue ? item.queue.size() : 0);
   }
 
-  // A null payload is encrypted as the text `null`, to hide that it is null.
+  // Adds an item's encoded size to its batch, encrypting the payload first if the queue requires it. A null
+  // payload is encrypted as the text `null`, to hide that it is null.
   void measure(std::size_t index, Layout& layout) {
     if (layout.encrypted) {
       envelopes_.resize(items_.size());
@@ -113,8 +117,8 @@ class PushEncoder {
     bytes_ += bytes + machine::kHashBytes;
   }
 
-  // Returns the frame of an item, without its message id. If the item has no transactionId, the frame points
-  // to `id_text_`, where write() puts the message id as text.
+  // Returns the frame (the stored form of a message) of a pushed item, without its message id. If the item
+  // has no transactionId, the frame points to `id_text_`, where write() puts the message id as text.
   qlog::MessageFrame frame_of(std::size_t index, const Layout& layout) const {
     const PushItem& item = items_[index];
     qlog::MessageFrame frame;
@@ -162,9 +166,9 @@ class PushEncoder {
   // A hash table from queue and partition to 1 + the index of the batch. A free slot is 0, and at least half
   // of the slots are free.
   SmallVector<std::uint32_t, 2> slots_;
-  SmallVector<Layout, 1> layouts_;  // by batch
-  std::vector<Bytes> envelopes_;    // by item; empty if no batch is encrypted
-  std::size_t bytes_ = 0;           // of the buffer
+  SmallVector<Layout, 1> layouts_;  // one for each batch of the push
+  std::vector<Bytes> envelopes_;    // each item's encrypted payload; empty if no batch is encrypted
+  std::size_t bytes_ = 0;           // the size of the buffer that takes all batches
   Uuid::Text id_text_{};
 };
 
@@ -182,8 +186,9 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
                                           .raw_bytes = static_cast<std::uint32_t>(batch.frames.size())};
   }
 
-  // If anything was compressed, move the results to a buffer of their own. An entry is charged with the
-  // compressed size, so it must not keep the buffer with the raw frames alive.
+  // If anything was compressed, move the results to a buffer of their own. Only the compressed size is
+  // counted as a log entry's memory, so the entry must not keep the buffer with the uncompressed messages
+  // alive.
   if (buffer.rest().size() < room) repack_for_entry(batches);
 }
 

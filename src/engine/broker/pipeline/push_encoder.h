@@ -26,7 +26,8 @@ class PayloadEncryptor {
   // Returns true if the queue has encryption enabled and this node may encrypt. The planner checks the queue
   // again and rejects plaintext with `encryption_required`.
   bool should_encrypt(std::string_view queue) const;
-  // Returns the envelope of a payload. Requires should_encrypt().
+  // Returns the encrypted form (the envelope) of a payload. Requires that should_encrypt() is true for its
+  // queue.
   Bytes encrypt(std::string_view payload) const;
 
  private:
@@ -47,7 +48,8 @@ struct PushItem {
   std::optional<Uuid> message_id;  // generated if absent
 };
 
-// An item's position in the command and its outcome, and its message id.
+// Locates a pushed item in the push command and in its outcome, by batch and index in that batch, and gives
+// its message id.
 struct PushItemRef {
   std::uint32_t batch = 0, index = 0;
   Uuid id;
@@ -59,14 +61,16 @@ struct EncodeOptions {
   int zstd_level = 1;
   std::uint64_t batch_bytes_max = 0;
   const PayloadEncryptor* encryptor = nullptr;  // null = no encryption
-  std::string producer_sub{};                   // recorded in every message, unless empty
-  // A partition continues in a new batch once its frames have this size. Only ProduceCommand allows that.
+  // The producer's authenticated subject. It is recorded in every message, unless it is empty.
+  std::string producer_sub{};
+  // A partition's messages continue in a new batch once the current batch has this encoded size. Only a
+  // ProduceCommand may have several batches for one partition.
   std::size_t split_bytes = SIZE_MAX;
 };
 using PushPlaces = SmallVector<PushItemRef, 1>;
 struct EncodedPush {
   machine::PushCommand command;
-  PushPlaces places;  // aligned with the items
+  PushPlaces places;  // each pushed item's position in `command` and its message id, in request order
 };
 // Encodes `items` as one batch for each partition. The batches share their buffers, and borrow nothing from
 // `items`.
@@ -76,11 +80,11 @@ EncodedPush encode_push(std::span<const PushItem> items, const EncodeOptions& op
 struct BatchToStore {
   std::string_view queue, partition;
   record_batch::RecordBatch batch;
-  std::size_t records_bytes = 0;  // after decompression; below 256 MiB
-  std::int64_t time_ms_max = 0;   // of its records
+  std::size_t records_bytes = 0;  // the size of the records after decompression; below 256 MiB
+  std::int64_t time_ms_max = 0;   // the highest timestamp of the batch's records
 };
-// Returns `given` as the push command of a ProduceBatch. The batch is never encrypted, and the result borrows
-// nothing from it.
+// Returns a push command that stores the Kafka record batch `given` as it is. The batch is never encrypted,
+// and the result borrows nothing from it.
 machine::PushCommand encode_stored_batch(const BatchToStore& given, const EncodeOptions& options);
 
 // Moves the hashes and stored payloads of `batches` into a buffer of their own. A log entry keeps these

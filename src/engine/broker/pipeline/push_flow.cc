@@ -44,8 +44,8 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
   return batches.first(std::max<std::size_t>(count, 1));
 }
 
-// Moves the next slice out of `command`, of which `done` batches are committed. Returns nullopt if the
-// whole command is one slice.
+// Moves the next slice, a command for some of the partitions, out of a large push, of which `done` batches
+// are committed. Returns nullopt if the whole push fits in one command.
 std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
                                            const Submitter& submitter, const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);
@@ -81,9 +81,10 @@ PushResponse push_response(std::span<const machine::PushBatchOutcome> batches) {
   return response;
 }
 
-// Sets the message id of the first of `duplicates` to that of its original. Does the same for the following
-// duplicates whose originals are in the same append, so that the append is decompressed only once.
-// `duplicates` is sorted by offset. Returns how many of them it has handled.
+// Gives the first of `duplicates` (pushed items whose transaction id was already stored) the message id of
+// the stored original. Does the same for the following duplicates whose originals are in the same append, so
+// that the append is decompressed only once. `duplicates` is sorted by offset. Returns how many of them it
+// has handled.
 RequestResult<std::size_t> read_originals(const query::Reader& reader, const machine::PushBatchOutcome& batch,
                                           std::span<PushItemResponse* const> duplicates) {
   const std::uint64_t first = duplicates.front()->offset;
@@ -99,8 +100,8 @@ RequestResult<std::size_t> read_originals(const query::Reader& reader, const mac
   if (count > 0) return count;
 
   const auto original = reader.id_of(batch.pid, batch.queue_id, first);
-  // A read error fails the request. A response without the id would make damage look like a message that
-  // retention has removed.
+  // If the original of a duplicate cannot be read, the push fails. A response without the original's id would
+  // make damage look like a message that retention has removed.
   if (!original)
     return RequestError{
         ErrorCode::internal,

@@ -11,8 +11,8 @@ struct Progress {
   machine::StopsAt stops_at = machine::StopsAt::deadline;
 };
 
-// Prepares `command` for its next step, and adds the totals of the earlier steps to `last`, the outcome of
-// the step that has just run.
+// Prepares a command that takes several log entries for its next step, and adds the totals of the earlier
+// steps to `last`, the outcome of the step that has just run.
 Progress advance_steps(machine::Command& command, machine::Outcome& last, const machine::Outcome& earlier) {
   const auto advance = [&]<class Body>(Body& body) {
     Progress progress;
@@ -80,8 +80,8 @@ OutcomeTask unblock(const Submitter& submitter, machine::Command command) {
     if (step.message)
       co_return RequestError{ErrorCode::conflict, "the partition was deleted during the request"};
 
-    // The planner wants the message. Wait for a barrier before reading it, because this node may not have
-    // applied the push that stored it yet.
+    // The planner needs the blocking message to make a dead letter of it. Wait for a read barrier before
+    // reading the message, because this node may not have applied the push that stored it yet.
     if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
       co_return passed.error();
     co_await resume_on(*submitter.context().threads.readers);
@@ -99,7 +99,8 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
   if (deletion.queue) {
     queues.push_back(*deletion.queue);
   } else {
-    // The barrier ensures that the scan sees the cursors of all earlier requests.
+    // Wait for a read barrier, so that the search for the group's queues sees the cursors of all earlier
+    // requests.
     machine::Command barrier{tenant, {}, machine::BarrierCommand{}};
     if (auto failure = failure_of(co_await submitter.run_step(std::move(barrier))))
       co_return *std::move(failure);

@@ -8,16 +8,17 @@
 
 namespace queen::broker {
 
-// Returns whether the command is a machine::SteppedCommand.
+// Returns whether the command is of a kind that runs in several steps, each with its own log entry (a
+// machine::SteppedCommand).
 bool has_steps(const machine::Command& command);
-// Submits a machine::SteppedCommand again and again until it has no more steps. The header of each such
-// command describes its steps.
+// Submits a command that takes several log entries (a machine::SteppedCommand) again and again until it has
+// no more steps. The header file of each such command describes its steps.
 OutcomeTask run_steps(const Submitter& submitter, machine::Command command);
 
 // Runs a DeadLetterDeleteCommand in several entries, because its ids may not fit in one.
 OutcomeTask delete_dead_letters(const Submitter& submitter, machine::Command command);
-// Runs an UnblockCommand. If the blocking message is to become a dead letter, reads that message and submits
-// the command again with it.
+// Runs an UnblockCommand, which gets a partition past the message that blocks its delivery. If that message
+// is to become a dead letter, reads it and submits the command again with it.
 OutcomeTask unblock(const Submitter& submitter, machine::Command command);
 
 Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::string tenant,

@@ -12,7 +12,7 @@ namespace queen::broker {
 
 using OutcomeTask = Task<RequestResult<machine::Outcome>>;
 
-// Thread-safe.
+// Sends a command to the write pipeline and returns its outcome. Must be thread-safe.
 using Submit = std::function<OutcomeTask(machine::Command)>;
 
 // Returns why the pipeline failed a command or the planner rejected it, or nullopt if neither did.
@@ -31,7 +31,7 @@ inline OutcomeTask submit_for(Job& job, OutcomeTask command) {
   co_return result;
 }
 
-// A command that the replica issues itself. It has no deadline.
+// Returns a command that the replica issues itself rather than for a client. It has no deadline.
 template <class Body>
 machine::Command internal_command(Body body, Clock& clock, Random& random) {
   return {std::string(kDefaultTenant), make_uuid_v7(clock.wall_us(), random), std::move(body)};

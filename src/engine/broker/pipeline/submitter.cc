@@ -7,18 +7,22 @@
 namespace queen::broker {
 namespace {
 
-// The most times that a command is submitted again. While the log is read, more rows may be evicted and other
-// pops may claim, so that the planner asks for another read.
+// The most times that a command is submitted again with rows that were evicted from memory and had to be read
+// from the log. During such a read, more rows may be evicted and other pops may lease messages, so that the
+// planner asks for another read.
 constexpr int kEvictedRoundsMax = 16;
-// The same limit for a pop that reads the lake or has had a failed read. It may pass over many partitions
-// whose history has expired or is lost.
+// The most times that a pop is submitted again if it reads the lake or has had a failed read. The limit is
+// high, because the pop may pass over many partitions whose messages have expired or are lost.
 constexpr int kLakeRoundsMax = 4096;
 
 // The failed reads of one pop. The pop goes on to other partitions, and reports the first failure only if it
 // claims nothing.
 struct ReadFailures {
-  static constexpr int kOutagesMax = 3;  // low, because a read from an unavailable lake takes long to fail
-  // After this many failed partitions, a pop by namespace or task turns to its other queues.
+  // A pop gives up after it has found the lake unavailable this many times. The number is low, because such a
+  // read takes long to fail.
+  static constexpr int kOutagesMax = 3;
+  // After this many unreadable partitions, a pop of several queues (by namespace or task) turns to its other
+  // queues.
   static constexpr std::size_t kLostPartitionsMax = 3;
   UnreadableQueues& queues;
   std::vector<RequestError> all = {};
@@ -46,8 +50,8 @@ struct ReadFailures {
     return queues.serve_last(pop, pid);
   }
 
-  // Returns whether a pop that ends with `outcome` must report its first failure, because it has claimed
-  // nothing. For other commands `outcome` is null, and `all` is empty.
+  // Returns whether a pop that ends with `outcome` must report its first failed read, because it has leased
+  // nothing. For commands other than pops, `outcome` is null and no failure is recorded.
   bool must_report(const machine::PopOutcome* outcome) const {
     return !all.empty() && outcome->claims.empty();
   }
@@ -58,7 +62,8 @@ struct EvictedRows {
   machine::ColdData* into;
 };
 
-// Returns the rows that `outcome` asks for, and where they go in `command`.
+// Returns the evicted rows that the planner asks for in `outcome`, and where in `command` they go once they
+// are read from disk.
 std::vector<EvictedRows> evicted_rows_of(machine::Command& command, const machine::Outcome& outcome) {
   std::vector<EvictedRows> rows;
   const auto add = [&rows](const auto& asking, auto& asked) {
@@ -84,8 +89,8 @@ bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
          });
 }
 
-// Reads the evicted rows that a pop needs. Starts and ends on the reader threads. A failure of the lake only
-// makes the pop pass over a partition.
+// Reads from the log or the lake the rows that a pop needs and that were evicted from memory. Starts and ends
+// on the reader threads. A failure of the lake only makes the pop pass over a partition.
 Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::PopCommand& pop,
                                        const machine::PopOutcome& asked, EvictedRows& rows,
                                        ReadFailures& failures) {
@@ -106,8 +111,8 @@ Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::P
   co_return RequestResult<void>();
 }
 
-// Reads the evicted rows for any command but a pop, also on the reader threads. `ack` is null unless the rows
-// are those of an ack.
+// Reads from the log or the lake the evicted rows that a command other than a pop needs. Runs on the reader
+// threads. `ack` is null unless the rows are for an ack.
 Task<RequestResult<void>> read_evicted_rows(const ReplicaContext& context, machine::AckCommand* ack,
                                             EvictedRows& rows) {
   if (ack != nullptr)
@@ -134,7 +139,8 @@ machine::AckCommand* ack_of(machine::Command& command, const EvictedRows& rows) 
   return nullptr;
 }
 
-// The result of a command for which the planner still asks for rows after the last round.
+// Returns the error for a command that has been submitted the maximum number of times, and for which the
+// planner still asks for rows that were evicted from memory.
 RequestResult<machine::Outcome> refusal_after_last_round(machine::Command& command) {
   const std::string what = acks_of(command).empty() ? "partitions" : "partition";
   return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});

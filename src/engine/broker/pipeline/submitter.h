@@ -27,15 +27,16 @@ class Submitter {
   // ends, the result is the outcome that asks for rows. `command` is borrowed until the task ends, and is
   // valid afterwards only if the result has an outcome.
   OutcomeTask run(machine::Command& command, std::function<bool()> give_up = nullptr) const;
-  // Like run(), on a copy with a new request id.
+  // Runs one step of a longer request: passes a copy of the command, with a new request id, to run().
   OutcomeTask run_step(machine::Command step) const;
-  // Returns an awaitable that submits a command which never needs evicted rows. The command is freed as soon
-  // as it is planned.
+  // Returns an awaitable that submits a command once. Use it only for commands that never need rows that were
+  // evicted from memory. The command is freed as soon as it is planned.
   auto run_once(machine::Command&& command) const {
     return completion<RequestResult<machine::Outcome>>(
         [this, &command](auto done) { send_({std::move(command), std::move(done)}); });
   }
-  // See QueryService::barrier(). A deadline of 0 means no deadline.
+  // Ends once reads on this node include every write that was acknowledged before this call. A deadline of 0
+  // means no deadline.
   Task<RequestResult<void>> barrier(std::int64_t deadline_mono_us = 0) const;
 
  private:

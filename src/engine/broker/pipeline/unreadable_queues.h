@@ -25,7 +25,8 @@ class UnreadableQueues {
   // For this long after the lake of a queue was unavailable, pops serve their other queues first. A read from
   // an unavailable bucket can use up all the time that a pop has.
   static constexpr std::int64_t kOutageUs = 10 * kSecondUs;
-  static constexpr std::size_t kPerTenantMax = 256;  // pairs of a queue and a group; others are not listed
+  // The most pairs of a queue and a consumer group whose read failures are listed for one tenant.
+  static constexpr std::size_t kPerTenantMax = 256;
 
   // `context` must outlive this object.
   explicit UnreadableQueues(const ReplicaContext& context) : context_(context) {}
@@ -38,7 +39,7 @@ class UnreadableQueues {
   // Makes `pop` serve last the queues whose lake was unavailable within the last kOutageUs.
   void avoid_outages(const std::string& tenant, machine::PopCommand& pop) const;
 
-  // Returns the latest failure of each queue and group, ordered by queue.
+  // Returns the latest failed read of each queue and consumer group, ordered by queue.
   std::vector<query::ReadFailure> list(const std::string& tenant) const;
 
  private:
@@ -47,7 +48,8 @@ class UnreadableQueues {
     bool outage = false;
     std::int64_t mono_us = 0;
   };
-  using Entries = std::map<std::pair<std::string, std::string>, Entry>;  // by queue and group
+  // The latest failed read of each queue and consumer group.
+  using Entries = std::map<std::pair<std::string, std::string>, Entry>;
 
   void forget_old(std::int64_t now_us) REQUIRES(mutex_);
 

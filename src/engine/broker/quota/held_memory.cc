@@ -22,8 +22,8 @@ std::optional<HeldLimit> HeldCharge::set(std::size_t bytes, HeldNeed need) {
   return std::nullopt;
 }
 
-// A required charge may take the account to one and a half times the tenant's limit, as the rows of groups
-// and cursors may, so that a full tenant can still consume.
+// Memory that consumers require may take a tenant to one and a half times its limit, as the rows of groups
+// and cursors may, so that a tenant at its limit can still consume.
 std::optional<HeldLimit> HeldMemory::add(HeldAccount& account, std::int64_t bytes, HeldNeed need) {
   const std::int64_t weight = need == HeldNeed::optional ? 2 : 1;
   if (weight * (account.consumer_bytes + bytes) > kSmallBytes) {

@@ -4,7 +4,8 @@
 
 namespace queen::broker {
 
-// The built-in rates protect tenants from each other. The default tenant is limited only on request.
+// The default rate limits protect tenants from each other. They apply to the default tenant only if the
+// operator sets them explicitly.
 void read_quota_settings(config::Reader& in, QuotaSettings& out) {
   in.section("Key/value store");
   in.boolean(out.kv_require_grant, "QUEEN_KV_REQUIRE_GRANT",

@@ -19,14 +19,15 @@ struct QuotaSettings {
   Rate kv_reads{200, 400}, kv_writes{100, 200};
   Rate ephemeral_messages{5000, 10'000};
   std::size_t tenants_max = 10'000;  // tenants whose rates and quotas are tracked
-  bool kv_require_grant = false;     // QUEEN_KV_REQUIRE_GRANT
-  // Percentages of a quota. A blocked tenant is unblocked below `kv_quota_release_percent`, and a tenant's
-  // usage is counted more often above `kv_quota_hot_percent`.
+  // Whether tenants without a quota row for KV are refused (QUEEN_KV_REQUIRE_GRANT).
+  bool kv_require_grant = false;
+  // Percentages of a tenant's KV quota. A tenant that has reached its quota may write again below
+  // `kv_quota_release_percent`, and its usage is measured more often above `kv_quota_hot_percent`.
   std::int64_t kv_quota_release_percent = 90, kv_quota_hot_percent = 80;
   bool ephemeral_require_grant = false;
 };
 
-// `out` supplies the defaults.
+// Reads the quota settings into `out`, whose current values are the defaults.
 void read_quota_settings(config::Reader& in, QuotaSettings& out);
 
 }  // namespace queen::broker

@@ -13,12 +13,14 @@ namespace queen::broker {
 using PartitionsByQueue = std::map<std::string, std::set<std::string, std::less<>>, std::less<>>;
 
 struct TenantFootprint {
-  std::int64_t bytes = 0;   // its retained messages before compression, plus the memory of its rows
-  PartitionsByQueue names;  // includes the partitions that pending timers will create
+  std::int64_t bytes = 0;  // the tenant's retained messages before compression, plus the memory of its rows
+  // The tenant's queues and partitions, including those that pending timers will create.
+  PartitionsByQueue names;
 };
 enum class NameDetail : std::uint8_t { none, queues, partitions };
 
-// Thread-safe. Scans the tenant's rows, so call it through AdminService::post(). It is not a snapshot.
+// Measures a tenant's bytes and lists its queues and partitions. Scans the tenant's rows, so call it through
+// AdminService::post(). The result is not a consistent snapshot. Thread-safe.
 TenantFootprint measure_footprint(const query::StateReads& state, const std::string& tenant,
                                   NameDetail detail);
 

@@ -12,17 +12,18 @@
 namespace queen::broker {
 namespace {
 
-// How long switches and quotas are cached.
+// How long the operator's feature switches and the tenants' quotas are cached.
 constexpr std::int64_t kCacheTtlUs = 1'000'000;
 constexpr std::int64_t kCountEveryUs = 10'000'000;
 constexpr std::int64_t kCountHotUs = 1'000'000;
-// At most 1/20 of the time is spent counting a tenant's rows.
+// After a scan that measures a tenant's usage, the next one waits at least this many times the scan's
+// duration.
 constexpr std::int64_t kCountShare = 20;
 
 struct Quotas {
   std::optional<store::QuotaRow> kv, ephemeral;
   std::int64_t read_at = 0;
-  std::uint64_t epoch = 0;  // State::epoch when they were read
+  std::uint64_t epoch = 0;  // State::epoch when the quotas were read; they are stale once it changes
 };
 
 struct Tenant {
@@ -31,7 +32,7 @@ struct Tenant {
   QuotaUsage rows, bytes, timers;
   bool counting = false;
   std::optional<std::int64_t> counted_at;
-  std::int64_t count_at = 0;  // when the next count is due
+  std::int64_t count_at = 0;  // when the tenant's usage is next measured, in monotonic µs
 
   bool hot(std::int64_t percent) const {
     if (!quotas.kv) return false;
@@ -44,13 +45,14 @@ bool has_usage_limit(const store::QuotaRow& row) {
   return row.max_rows > 0 || row.max_bytes > 0 || row.max_timers > 0;
 }
 
-// A tenant's own rate overrides the default, with a burst of two seconds.
+// Returns the tenant's own rate limit `own`, with a burst of two seconds' worth, or the default limit if it
+// has none.
 QuotaSettings::Rate rate_of(std::int64_t own, const QuotaSettings::Rate& otherwise) {
   if (own <= 0) return otherwise;
   return {own, own > INT64_MAX / 2 ? own : 2 * own};
 }
 
-// Scans the tenant's rows.
+// Measures a tenant's KV and timer usage by scanning its rows.
 TenantUsage count_usage(const query::StateReads& state, const std::string& tenant, UsageKind what) {
   TenantUsage out;
   if (what != UsageKind::timers) {
@@ -76,9 +78,10 @@ Denied switched_off(std::string_view feature, Denied::Kind kind = Denied::unavai
 }  // namespace
 
 struct TenantLimiter::State {
-  Mutex mutex;  // the store is not read under it
+  Mutex mutex;  // the store is never read while this is held
   std::unordered_map<std::string, Tenant> tenants GUARDED_BY(mutex);
-  std::uint64_t epoch GUARDED_BY(mutex) = 1;  // incremented by invalidate_cache()
+  // invalidate_cache() increments it, which makes all cached quotas and switches stale.
+  std::uint64_t epoch GUARDED_BY(mutex) = 1;
   Switches switches GUARDED_BY(mutex);
   std::int64_t switches_read_at GUARDED_BY(mutex) = 0;
   std::uint64_t switches_epoch GUARDED_BY(mutex) = 0;
@@ -121,7 +124,8 @@ TenantLimiter::Switches TenantLimiter::switches() {
   return read;
 }
 
-// Checks the grant. On success the tenant is in the table and its cached quotas are fresh.
+// Checks that the tenant is allowed to use the feature. On success the tenant is in State::tenants and its
+// cached quotas are fresh.
 std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, store::QuotaKind kind,
                                                  std::string_view feature) {
   Quotas quotas;
@@ -145,7 +149,7 @@ std::optional<Denied> TenantLimiter::check_grant(const std::string& tenant, stor
   const bool of_kv = kind == store::QuotaKind::kv;
   const auto& row = of_kv ? quotas.kv : quotas.ephemeral;
   const bool needed = of_kv ? settings_.kv_require_grant : settings_.ephemeral_require_grant;
-  // A disabled row denies access even if no grant is required.
+  // A tenant whose quota row is disabled is denied even if tenants without a quota row are allowed.
   if (tenant != kDefaultTenant && !(row ? row->enabled : !needed))
     return Denied{Denied::forbidden, "feature_gated", "this tenant has no grant for this feature", 0};
 
@@ -193,7 +197,8 @@ TenantLimiter::ChargeResult TenantLimiter::charge(const std::string& tenant, con
       return tl::unexpected(unavailable(feature, "the tenant's usage has not been counted yet; retry"));
 
     const std::int64_t release = settings_.kv_quota_release_percent;
-    // Do not short-circuit: fits() also updates the blocked state.
+    // Check all three quotas without short-circuiting, because fits() also records whether the tenant is
+    // blocked.
     const bool rows = entry.rows.fits(adds.rows, row.max_rows, release);
     const bool bytes = entry.bytes.fits(adds.bytes, row.max_bytes, release);
     const bool timers = entry.timers.fits(adds.timers, row.max_timers, release);
@@ -335,7 +340,8 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
   const MutexLock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
-  tenant.quotas.kv = row;  // for hot() below; the cached quotas still expire as before
+  // hot() below needs the current quota. The expiry time of the cached quotas does not change.
+  tenant.quotas.kv = row;
   if (what != UsageKind::timers) {
     tenant.rows.end_count(use.kv_rows, row.max_rows, release);
     tenant.bytes.end_count(use.kv_bytes, row.max_bytes, release);

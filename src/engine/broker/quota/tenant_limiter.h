@@ -19,28 +19,32 @@
 namespace queen::broker {
 
 // Quota accounting for one resource of one tenant. Not thread-safe.
-// Estimates usage as the last count of the rows plus the charges since. A charge that the count also saw is
-// counted twice until the next count, so the estimate is never too low.
+// Estimates usage as the result of the last scan of the tenant's rows plus what requests have added since. An
+// addition that the scan also saw is counted twice until the next scan, so the estimate is never too low.
 class QuotaUsage {
  public:
-  // Returns whether `adds` more fit under `cap` (0 = unlimited). A tenant that reaches the cap is blocked
-  // until a count is below `release_percent` of it. Nothing fits before the first count.
+  // Returns whether `adds` more fit under the quota `cap` (0 = unlimited). A tenant that reaches the quota is
+  // blocked until its usage is measured below `release_percent` of it. Nothing fits before the first
+  // measurement.
   bool fits(std::int64_t adds, std::int64_t cap, std::int64_t release_percent) {
     if (cap == 0 || adds == 0) return true;
     if (!counted_) return false;
     if (blocked_) return false;
     if (used() + adds <= cap) return true;
-    // One oversized request does not block smaller ones.
+    // Block the tenant only if it is near its quota, so that one oversized request does not block smaller
+    // ones.
     blocked_ = !below(cap, release_percent);
     return false;
   }
   void take(std::int64_t adds) { in_flight_ += adds; }
-  // Ends a charge made by take(). It is refunded unless `spent`.
+  // Ends the reservation of quota that take() made for a request. The amount stays counted if `spent`, and is
+  // otherwise refunded.
   void settle(std::int64_t adds, bool spent) {
     in_flight_ -= adds;
     if (spent) since_ += adds;
   }
-  // Starts a count, which will include all charges settled so far.
+  // Call it when a scan of the tenant's usage starts. The scan's result will include the requests that have
+  // completed so far.
   void begin_count() {
     before_ += since_;
     since_ = 0;
@@ -68,8 +72,8 @@ class QuotaUsage {
 
 struct TenantUsage {
   std::int64_t kv_rows = 0;   // includes expired rows that are not swept yet
-  std::int64_t kv_bytes = 0;  // of values
-  std::int64_t timers = 0;    // pending
+  std::int64_t kv_bytes = 0;  // the total size of the KV values
+  std::int64_t timers = 0;    // timers that have not fired yet
 };
 enum class UsageKind : std::uint8_t { kv, timers, both };
 
@@ -98,7 +102,8 @@ class TenantLimiter {
   struct State;
 
  public:
-  // Thread-safe accessors for switches, quotas and usage. `use` may scan the store.
+  // Thread-safe accessors for the operator's feature switches, the tenants' quotas and their usage. `use` may
+  // scan the store.
   struct Sources {
     std::function<bool(std::string_view name)> on;
     std::function<std::optional<store::QuotaRow>(store::QuotaKind, const std::string& tenant)> quota;
@@ -110,8 +115,8 @@ class TenantLimiter {
   // `settings` and `clock` must outlive the limiter.
   TenantLimiter(Sources sources, Clock& clock, const QuotaSettings& settings);
 
-  // The quota charged to a request. On destruction it stays spent until the next count; call refund() if the
-  // request certainly wrote nothing. May outlive the limiter.
+  // The quota charged to a request. On destruction it stays spent until the tenant's usage is next measured;
+  // call refund() if the request certainly wrote nothing. May outlive the limiter.
   class Charge {
    public:
     Charge() = default;
@@ -124,20 +129,24 @@ class TenantLimiter {
 
    private:
     void settle(bool spent);
-    std::shared_ptr<State> state_;  // null once the charge is settled
+    std::shared_ptr<State> state_;  // null once the charge has been spent or refunded
     std::string tenant_;
     UsageDelta taken_;
   };
   using ChargeResult = tl::expected<Charge, Denied>;
 
-  // Checks a KV request: takes one read or write token and charges `adds`.
+  // Checks a KV request: takes one token from the tenant's read or write rate limit, and charges `adds` to
+  // its quota.
   ChargeResult kv(const std::string& tenant, bool writes, const UsageDelta& adds);
-  // Checks a console read: takes one read token and ignores the switch.
+  // Checks a KV read by the web console: takes one token from the read rate limit, and allows it even if the
+  // operator has switched KV off.
   std::optional<Denied> kv_console(const std::string& tenant);
-  // Checks a transaction's KV operations. No rate limit applies, and a pause is reported as `forbidden`.
+  // Checks a transaction's KV operations against the quota. No rate limit applies. If the operator has
+  // switched KV off, the error is `forbidden`.
   ChargeResult kv_in_transaction(const std::string& tenant, const UsageDelta& adds);
-  // Checks timer schedules: takes one KV write token, charges `adds.timers`, and compares `delay_us_max` with
-  // the tenant's horizon. Requests that only cancel timers are not checked.
+  // Checks a request that schedules timers: takes one token from the KV write rate limit, charges
+  // `adds.timers` to the quota, and compares `delay_us_max` with the longest delay that the tenant may use.
+  // Requests that only cancel timers are not checked.
   ChargeResult timers(const std::string& tenant, const UsageDelta& adds, std::int64_t delay_us_max);
   ChargeResult timers_in_transaction(const std::string& tenant, const UsageDelta& adds,
                                      std::int64_t delay_us_max);
@@ -149,22 +158,23 @@ class TenantLimiter {
   struct Switches {
     bool kv = true, timers_schedule = true, timers_fire = true, ephemeral = true;
   };
-  // The state that is reported to the operator.
+  // The feature switches and the state of quota enforcement, as reported to the operator.
   struct Snapshot : Switches {
-    std::size_t quota_tenants = 0;  // tenants whose usage is counted
-    std::int64_t quota_age_us = 0;  // of the oldest count
+    std::size_t quota_tenants = 0;  // tenants whose usage is measured against a quota
+    std::int64_t quota_age_us = 0;  // age of the oldest measurement of a tenant's usage
     bool quota_hot = false;         // a tenant is near its quota
   };
   Snapshot snapshot();
-  // Call it after changing a switch or a quota through this node.
+  // Discards the cached feature switches and quotas. Call it after changing one of them through this node.
   void invalidate_cache();
 
   // The interval at which to call count_due().
   static constexpr std::int64_t kTickUs = 1'000'000;
-  // Returns whether any tenant has a limit that needs counting. Scans the quotas.
+  // Returns whether any tenant has a quota on KV rows, KV bytes or timers, for which its usage must be
+  // measured. Scans the quotas.
   bool has_usage_limits() const;
-  // count_due() counts the usage of all tenants that are due, and count_now() that of one tenant. Both scan
-  // the store, so call them through AdminService::post().
+  // count_due() measures the quota usage of all tenants whose next measurement is due, and count_now() that
+  // of one tenant. Both scan the store, so call them through AdminService::post().
   void count_due();
   void count_now(const std::string& tenant);
 

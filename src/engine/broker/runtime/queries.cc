@@ -26,7 +26,7 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
     return out;
   }
 
-  std::uint64_t after = 0;  // pids start at 1
+  std::uint64_t after = 0;  // the id of the last partition visited; 0 for none, since ids start at 1
   if (!entry.after.empty()) {
     after = to_number<std::uint64_t>(entry.after.substr(1)).value_or(0);
     if (entry.after[0] != 'p' || after == 0) {
@@ -54,7 +54,8 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
 
 ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
   ChangedResponse out;
-  // Read the safe time first: anything applied during the scan gets a later timestamp.
+  // Read the time of the last applied entry before the scan, so that anything applied during the scan has a
+  // later timestamp.
   out.safe_time_us = machine::safe_time_us(store_.read());
   for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
   return out;
@@ -75,7 +76,8 @@ Queries::WaitId Queries::on_partition_append(const std::string& tenant,
   return id;
 }
 
-// Returns null if the wait has ended.
+// Unregisters a wait for the next append, and returns its callback. Returns null if the wait has already
+// ended.
 UniqueFunction<void()> Queries::take_wait(WaitId id) {
   const MutexLock lock(mutex_);
   const auto found = waits_.extract(id);
@@ -95,7 +97,8 @@ void Queries::wake(std::span<const WakeUp> wake_ups) {
   std::vector<WaitId> ids;
   MutexLock lock(mutex_);
   for (const WakeUp& wake_up : wake_ups) {
-    if (wake_up.group) continue;  // concerns a group's cursor, and fetches have none
+    // This wake-up concerns a consumer group's cursor, and fetches do not use cursors.
+    if (wake_up.group) continue;
     auto at = waits_by_partition_.lower_bound({wake_up.first_key(), 0});
     for (; at != waits_by_partition_.end() && wake_up.covers(at->first); at = waits_by_partition_.erase(at))
       ids.push_back(at->second);

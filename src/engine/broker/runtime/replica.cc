@@ -27,16 +27,18 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kMapsWarnPct = 70;
-// Log time may be this far ahead of the wall clock without a warning, as after ordinary clock adjustments.
+// Log time (the clock that stamps entries) may be this far ahead of the wall clock without a warning, as
+// after ordinary clock adjustments.
 constexpr std::int64_t kClockLeadWarnUs = 1'000'000;
 
-// What Broker::open() creates before the replica.
+// The settings, storage and threads that Broker::open() prepares, and that the replica then owns.
 struct ReplicaResources {
   Settings settings;
   std::unique_ptr<Pool> fsync_pool;
   OpenedStorage storage;
   ReplicaThreads threads;
-  std::optional<SharedThreads> stages;  // empty if the executors are injected
+  // The threads that the stages of the write pipeline share. Empty if Settings::executors is set.
+  std::optional<SharedThreads> stages;
 };
 
 class Replica final : public Broker, WriteService, AdminService {
@@ -232,8 +234,8 @@ class Replica final : public Broker, WriteService, AdminService {
     for (const auto& [tenant, queue] : applied.queues) pops_.wake({tenant, queue});
     for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
 
-    // Skip the search for wake-ups if no pinned pop or fetch is waiting. A reader that starts to wait after
-    // this check reads the state that includes this entry, so it misses nothing.
+    // Skip the search for readers to wake if no fetch and no pop of a single partition is waiting. A reader
+    // that starts to wait after this check reads the state that includes this entry, so it misses nothing.
     if (!pops_.has_pinned() && !queries_.has_waits()) return;
     const WakeUps wake_ups = wake_ups_of(context_.store.read(), entry.effects);
     pops_.wake_pinned({wake_ups.data(), wake_ups.size()});

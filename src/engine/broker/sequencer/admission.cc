@@ -28,7 +28,8 @@ struct Admission::State : std::enable_shared_from_this<State> {
     return held == 0 || (bytes <= limits.bytes_max && held <= limits.bytes_max - bytes);
   }
   bool must_wait(std::uint64_t bytes) const REQUIRES(mutex) { return !waiting.empty() || !fits(bytes); }
-  // Adds ±25% jitter, so that clients that arrived together do not retry together.
+  // Returns how long a command may wait for admission. The time has ±25% jitter, so that clients that arrived
+  // together do not retry together.
   std::int64_t hold_us() {
     const std::int64_t quarter = limits.hold_us / 4;
     if (quarter == 0) return limits.hold_us;

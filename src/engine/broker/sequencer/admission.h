@@ -13,11 +13,11 @@
 
 namespace queen::broker {
 
-// Thread-safe.
+// Limits the total bytes of the commands in progress. Thread-safe.
 class Admission {
  public:
   struct Limits {
-    std::uint64_t bytes_max = 0;  // 0 = off: everything is admitted at once
+    std::uint64_t bytes_max = 0;  // the budget for admitted commands; 0 = admit everything at once
     std::int64_t hold_us = 15'000'000;
   };
   struct State;
@@ -36,7 +36,7 @@ class Admission {
     std::shared_ptr<State> state_;  // a permit may outlive the Admission
     std::uint64_t bytes_ = 0;
   };
-  // Receives a permit, or nullopt after the hold time or close().
+  // Receives a permit, or nullopt if the command has waited for Limits::hold_us or close() was called.
   using Decided = UniqueFunction<void(std::optional<Permit>)>;
 
   Admission(Limits limits, Executor& timers, Random& random, Logger log);

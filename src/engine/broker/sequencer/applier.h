@@ -28,7 +28,8 @@ class Applier {
   // The referenced objects must outlive the Applier.
   Applier(const ReplicaContext& context, Checkpointer& checkpointer, Hooks hooks);
 
-  // Returns the decoded entry. Errors: corrupt; the store may be partly updated, and the replica must stop.
+  // Applies a committed entry to the store, and returns it decoded. Errors: corrupt; the store may be partly
+  // updated, and the replica must stop.
   Result<std::shared_ptr<const machine::Entry>> apply(const replica::LogEntry& entry);
 
   // Begins a checkpoint if enough has changed. Call it after each entry and each checkpoint.
@@ -40,7 +41,8 @@ class Applier {
   bool stalled() const { return stalled_since_us_ != kNotStalled; }
   // How long the running checkpoint has kept this node from planning or, on a follower, from applying.
   std::int64_t stall_us() const;
-  static constexpr std::int64_t kLongStallUs = 5'000'000;  // a longer stall is reported to the operator
+  // A write stall (waiting for a checkpoint) that lasts this long is reported to the operator.
+  static constexpr std::int64_t kLongStallUs = 5'000'000;
 
   // The entry that could not be applied, if any.
   std::optional<Health::ApplyFailure> failure() const;

@@ -11,7 +11,8 @@ using store::Keyspace;
 
 namespace {
 constexpr std::uint64_t kFailuresPerLine = 60;
-constexpr std::uint64_t kCheckpointDueBytes = 64 << 20;  // of checkpoint_memory_bytes()
+// A checkpoint begins once checkpoint_memory_bytes() of the store's changes reaches this size.
+constexpr std::uint64_t kCheckpointDueBytes = 64 << 20;
 constexpr int kFinalFoldStepsMax = 8;
 
 // Estimates the memory that a checkpoint of `changes` takes. A changed row exists up to four times: as a
@@ -21,8 +22,8 @@ std::uint64_t checkpoint_memory_bytes(store::TableSize changes) {
   return 4 * changes.bytes + 80 * changes.rows;
 }
 
-// Only a lack of space or file descriptors is retried. After any other error a sync may have failed, and a
-// retry could then succeed although data was lost.
+// A failed checkpoint is retried only after a lack of space or file descriptors. After any other error a sync
+// may have failed, and a retry could then succeed although data was lost.
 bool checkpoint_may_retry(const Error& error) {
   return error.code == Errc::full || error.code == Errc::busy;
 }
@@ -59,15 +60,16 @@ bool Checkpointer::due() const {
   return over_budget() || (!last_failed_ && checkpoint_memory_bytes(store_.changes()) >= kCheckpointDueBytes);
 }
 
-// A delta that failed to be written counts as a change, because its rows are in no checkpoint.
+// Returns whether a new checkpoint would be the same as the last one. The rows of a checkpoint that failed to
+// be written count as a change, because they are in no checkpoint.
 bool Checkpointer::nothing_changed() const {
   return applied_ == durable_.load(std::memory_order_relaxed) && !logs_.files_changed() &&
          checkpoints_begun() == checkpoints_durable();
 }
 
 Checkpointer::Running Checkpointer::begin_delta() {
-  // Take the number before reading any state. A thread that still saw the previous number in
-  // checkpoints_begun() relies on this delta to include the changes that it had made until then.
+  // Number the new checkpoint before reading any state. A thread that still saw the previous number in
+  // checkpoints_begun() relies on this checkpoint to include the changes that it had made until then.
   const std::uint64_t number = checkpoints_begun_.fetch_add(1, std::memory_order_acq_rel) + 1;
   const auto files = logs_.take_changed_files();
   const auto store_lock = store_.write_lock();
@@ -77,7 +79,8 @@ Checkpointer::Running Checkpointer::begin_delta() {
   return {.delta = {}, .index = applied_, .number = number, .status = {}};
 }
 
-// Entries are applied only after their fsync, so the logs are durable through applied_.
+// Puts into the store what recovery must know about the logs: the applied index, and each log's files and
+// last entry. Entries are applied only after their fsync, so the logs are durable through applied_.
 void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
   store_.put(Keyspace::meta, store::kMetaDurableIndex, store::encode_meta_u64(applied_));
   store_.put(Keyspace::meta, store::kMetaQlogDurableIndex, store::encode_meta_u64(applied_));
@@ -89,8 +92,8 @@ void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
     store_.erase(Keyspace::meta, store::meta_qlog_files(log));
     store_.erase(Keyspace::meta, store::meta_qlog_tail(log));
   }
-  // The tails are written after the rows of removed logs were erased, because a removed log may have been
-  // created and written to again.
+  // Each log's last entry index (its tail) is written after the rows of removed logs were erased, because a
+  // removed log may have been created and written to again.
   for (const auto& [log, tail] : changed_tails_)
     store_.put(Keyspace::meta, store::meta_qlog_tail(log), store::encode_meta_u64(tail));
   changed_tails_.clear();
@@ -107,8 +110,8 @@ Status Checkpointer::write(const store::Delta& delta) {
   return {};
 }
 
-// Moves rows from the checkpoint file's journal into its tables. Each task takes one step, so that a
-// checkpoint does not wait for the whole journal to be folded.
+// Moves rows from the checkpoint file's journal into its tables. Each task moves only some of them, so that
+// the next checkpoint does not wait for the whole journal.
 void Checkpointer::fold() {
   if (!file_status_) return;
   const auto stepped = file_.fold(store::CheckpointFile::Fold::if_due);
@@ -160,7 +163,8 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
 
   const bool full = status.error().code == Errc::full;
   if (checkpoint_may_retry(status.error())) {
-    // The logs have every entry. Retry on the next tick, when space or descriptors may be available.
+    // The failed checkpoint loses nothing, because the logs have every entry. The next periodic checkpoint
+    // retries, when space or file descriptors may be available.
     if (failures_++ % kFailuresPerLine == 0)
       log_.warn(full ? "checkpoint_volume_full" : "checkpoint_deferred", {{"reason", status.error().what}});
     // Without an errno it is the LMDB map that is full, not the volume.

@@ -46,7 +46,7 @@ class Checkpointer {
                Executor& writer, std::function<void(Error)> failed, Logger log,
                CrashPoints* crash_points = nullptr);
   // `full` runs on the apply executor when the volume has no space for a checkpoint. Nothing is lost, because
-  // the logs have every entry; the next tick retries.
+  // the logs have every entry; the next periodic checkpoint retries.
   void on_volume_full(std::function<void()> full) { volume_full_ = std::move(full); }
   // `ended` runs on the apply executor after each checkpoint that begin() started, written or not.
   void on_ended(std::function<void()> ended) { ended_ = std::move(ended); }
@@ -68,11 +68,11 @@ class Checkpointer {
   bool running() const { return running_ != nullptr; }
   // Starts a checkpoint, unless one is running or neither the store nor any log's file list has changed.
   void begin();
-  // Like begin(), but first lets four times the duration of the last checkpoint pass, up to ten intervals.
-  // On a slow disk, checkpoints would otherwise run without a pause.
+  // Starts a checkpoint, but only if four times the duration of the last one, or at most ten intervals, have
+  // passed since it ended. On a slow disk, checkpoints would otherwise run without a pause.
   void begin_periodic(std::int64_t interval_us);
-  // Writes the final checkpoint on this thread, and folds the journal if that is quick. Requires that all
-  // entries are applied and both executors have stopped.
+  // Writes the final checkpoint on this thread, and moves the checkpoint file's journal into its tables if
+  // that is quick. Requires that all entries are applied and both executors have stopped.
   Status finish();
 
   EntryIndex durable() const { return EntryIndex{durable_.load(std::memory_order_acquire)}; }
@@ -85,13 +85,14 @@ class Checkpointer {
  private:
   // A checkpoint in progress. `status` is set once the write was attempted.
   struct Running {
-    store::Delta delta;  // set by the checkpoint thread
+    store::Delta delta;  // the rows changed since the previous checkpoint; set by the checkpoint thread
     std::uint64_t index = 0;
     std::uint64_t number = 0;
     std::optional<Status> status;
   };
   bool nothing_changed() const;
-  // Writes the log metadata rows and starts a store delta, which the caller must collect.
+  // Begins a checkpoint: writes the logs' metadata into the store, and marks which changed rows belong to the
+  // checkpoint. The caller must fetch them with Store::collect_delta().
   Running begin_delta();
   void put_log_rows(const std::vector<qlog::LogFiles>& files);
   Status write(const store::Delta& delta);
@@ -112,13 +113,15 @@ class Checkpointer {
   std::uint64_t applied_ = 0;
   std::uint64_t bytes_since_ = 0;
   bool last_failed_ = false;
-  std::int64_t last_ended_us_ = 0, last_took_us_ = 0;  // of the last checkpoint that was written
+  // When the last successful checkpoint ended, and how long it took.
+  std::int64_t last_ended_us_ = 0, last_took_us_ = 0;
   std::shared_ptr<Running> running_;
   std::uint64_t failures_ = 0;
   // `folding_` and `file_status_` are used only on the checkpoint thread.
-  bool folding_ = false;  // the next step of folding the journal is posted
-  Status file_status_;    // after an error, nothing more is written and the next checkpoint fails
-  // The index of the last entry in each log that was written to since the last delta.
+  bool folding_ = false;  // a task is posted to move more of the checkpoint file's journal into its tables
+  // The checkpoint file's fatal error, after which nothing is written and checkpoints fail.
+  Status file_status_;
+  // The index of the last entry in each log that was written to since the last checkpoint began.
   std::map<LogId, std::uint64_t> changed_tails_;
 };
 

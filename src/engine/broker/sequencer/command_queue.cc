@@ -22,8 +22,8 @@ void reject(Pending pending, RequestError error) {
   pending.done(std::move(error));
 }
 
-// Adds `pending` to the totals and returns its tenant's ring, which has room for it. The caller must insert
-// it there.
+// Counts `pending` in the queue's size and bytes, and returns its tenant's ring buffer, which has room for
+// it. The caller must insert it there.
 CommandQueue::Ring& CommandQueue::queue_for(Pending& pending) {
   Tenant& tenant = tenants_[pending.command.tenant];
   tenant.work = std::max(tenant.work, work_min_);
@@ -52,8 +52,8 @@ void CommandQueue::requeue(std::span<Pending> commands) {
     queue_for(*pending).push_front(std::move(*pending));
 }
 
-// The size of a command is charged as well as its rows, because payloads and items that touch no row also
-// take time to plan.
+// For fair queuing, a tenant is charged for the size of a command as well as for the rows that it touched,
+// because payloads and items that touch no row also take time to plan.
 void CommandQueue::charge(const Pending& pending, std::uint64_t rows) {
   constexpr std::uint64_t kBytesPerRow = 64;
   tenants_[pending.command.tenant].work += 1 + rows + pending.bytes / kBytesPerRow;

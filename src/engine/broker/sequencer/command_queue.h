@@ -17,12 +17,12 @@ namespace queen::broker {
 struct Pending {
   machine::Command command;
   Callback<machine::Outcome> done;
-  // If set, the command is moved here after planning or not_leader, so that the caller can resubmit it. The
-  // caller keeps it valid, and does not use it, until `done` is called or destroyed.
+  // If set, the command is moved here after it is planned or fails with not_leader, so that the caller can
+  // resubmit it. The caller keeps it valid, and does not use it, until `done` is called or destroyed.
   machine::Command* keep = nullptr;
-  bool retried = false;  // already retried once after a full volume
+  bool retried = false;  // the command has already been retried once because the disk was full
   Admission::Permit permit{};
-  std::uint64_t bytes = 0;  // machine::estimated_bytes(); set by CommandQueue
+  std::uint64_t bytes = 0;  // the command's estimated size; set by CommandQueue
 };
 
 // Completes `pending` with an error.
@@ -37,9 +37,10 @@ class CommandQueue {
   // The estimated size of all commands.
   std::uint64_t bytes() const { return bytes_; }
   void push(Pending&& pending);
-  // Records that a command of the last batch read and wrote `rows` rows.
+  // Charges the command's tenant, for fair queuing, with the `rows` rows that planning the command read and
+  // wrote.
   void charge(const Pending& pending, std::uint64_t rows);
-  // Moves commands back to the front, in their order.
+  // Puts `commands` back at the front of their tenants' queues, keeping their order.
   void requeue(std::span<Pending> commands);
 
   // Moves commands to the empty `batch`, up to the limits. The first command may exceed `bytes_max`. Returns
@@ -66,8 +67,8 @@ class CommandQueue {
   Tenants tenants_;
   std::size_t size_ = 0;
   std::uint64_t bytes_ = 0;
-  // The lowest `work` among the tenants of the last batch. A tenant that was idle resumes from this value, so
-  // that being idle earns it no lasting priority.
+  // The least planning work charged to any tenant that had commands queued at the last take_batch(). A tenant
+  // that was idle resumes from this value, so that being idle earns it no lasting priority.
   std::uint64_t work_min_ = 0;
 };
 

@@ -35,7 +35,8 @@ void DiskLimit::set(bool reached, double used_pct) {
 
 bool DiskLimit::volume_full() {
   if (reserve_.release()) {
-    // Set the limit as reached at once, so that new data cannot use the released space.
+    // Mark the disk limit as reached at once, so that new data cannot use the space of the released reserve
+    // file.
     set(true, 100);
     return true;
   }
@@ -82,7 +83,8 @@ DiskReserve::DiskReserve(disk::Disk& disk, const std::string& directory, std::ui
 bool DiskReserve::release() {
   const MutexLock lock(mutex_);
   if (!held_) return false;
-  // A journalling file system reuses the blocks only after the directory is synced.
+  // Delete the reserve file and sync its directory, because a journalling file system reuses the freed blocks
+  // only after that sync.
   auto done = disk_.remove_file(path_);
   if (done) done = disk_.sync_dir(directory_);
   held_ = false;

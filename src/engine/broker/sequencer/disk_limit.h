@@ -20,11 +20,11 @@ class DiskReserve {
   // Adopts an existing reserve file. A size of 0 disables the reserve.
   DiskReserve(disk::Disk& disk, const std::string& directory, std::uint64_t bytes, Logger log);
 
-  // Deletes the file. Returns false if no space was released.
+  // Deletes the reserve file. Returns false if no space was released.
   bool release();
-  // Returns the size of the file, or 0 if it has been released.
+  // Returns the size of the reserve file, or 0 if it has been released.
   std::uint64_t held_bytes() const;
-  // Recreates the file if at least twice its size is free.
+  // Recreates the reserve file if at least twice its size is free.
   void restore(const disk::VolumeUse& usage);
   // Returns the free bytes minus those needed to recreate the reserve. Nothing is subtracted on a volume
   // smaller than twice the reserve, where the reserve is never created.
@@ -49,21 +49,22 @@ class DiskLimit {
   };
   DiskLimit(disk::Disk& disk, const std::string& directory, Thresholds thresholds, const Logger& log);
 
-  // True from when usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and log
+  // True from when disk usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and log
   // events call these thresholds watermarks.
   bool reached() const { return reached_.load(std::memory_order_relaxed); }
-  // As of the last check().
+  // The volume's usage and free space as of the last check().
   double used_pct() const { return used_pct_; }
   std::uint64_t free_bytes() const { return free_bytes_; }
   const Thresholds& thresholds() const { return thresholds_; }
-  // Returns `what` followed by the usage hint, if there is one.
+  // Returns `what` followed by the description of what fills the volume, if set_usage_hint() has set one.
   std::string error_text(std::string_view what) const;
-  // Sets a description of what fills the volume, such as a sink's retention hold. Empty clears it.
+  // Sets a description of what fills the volume, such as messages kept past retention for a sink, for error
+  // texts. An empty string clears it.
   void set_usage_hint(std::string hint);
   // Measures the volume, updates reached(), and restores the reserve if there is space. Does nothing if the
   // volume cannot be queried.
   void check();
-  // Call it when a write fails for lack of space. Releases the reserve and sets reached(). Returns true
+  // Call it when a write fails for lack of space. Deletes the reserve file and sets reached(). Returns true
   // if there is now space for writes that do not grow the data.
   bool volume_full();
   // Returns whether a copy of `bytes`, which will replace a larger file, fits on the volume and leaves room
@@ -80,7 +81,8 @@ class DiskLimit {
   Logger log_;
   DiskReserve reserve_;
   std::atomic<bool> reached_{false};
-  std::atomic<bool> reserve_lent_{false};  // make_room() has released the reserve for a copy
+  // make_room() has deleted the reserve file to make space for rewriting a file.
+  std::atomic<bool> reserve_lent_{false};
   std::atomic<double> used_pct_{0};
   std::atomic<std::uint64_t> free_bytes_{0};
   mutable Mutex mutex_;

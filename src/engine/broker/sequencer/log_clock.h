@@ -9,12 +9,13 @@
 
 namespace queen::broker {
 
-// With Follow::monotonic, log time advances at real speed even if the wall clock steps back: max(wall, last +
-// 1, last + elapsed monotonic time). With Follow::wall it advances by 1 µs per call until the wall clock
-// catches up. Only lead_us() is thread-safe.
+// The clock that stamps log entries, which never goes back. With Follow::monotonic it advances at real speed
+// even if the wall clock steps back: max(wall, last + 1, last + elapsed monotonic time). With Follow::wall it
+// advances by 1 µs per call until the wall clock catches up. Only lead_us() is thread-safe.
 class LogClock {
  public:
-  enum class Follow : bool { monotonic, wall };  // QUEEN_RAFT_CLOCK
+  // The clock that entry timestamps follow when the wall clock steps back (QUEEN_RAFT_CLOCK).
+  enum class Follow : bool { monotonic, wall };
   LogClock(Clock& clock, Follow follow) : clock_(clock), follow_(follow) {}
   // Ensures that later timestamps are greater than this one.
   void raise(std::int64_t timestamp_us) {

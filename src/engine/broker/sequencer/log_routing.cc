@@ -12,15 +12,17 @@ using machine::Append;
 template <class Effect, class... Kinds>
 concept AnyEffectOf = (std::same_as<Effect, Kinds> || ...);
 
-// Maps each effect to its log. A new kind of effect does not compile until it is listed here.
+// Maps each effect (a change in an entry) to the log that the entry must be written to. A new kind of effect
+// does not compile until it is listed here.
 struct LogOf : RoutingContext {
-  // `queue_id` is 0 if the effect has no queue id. The queue is then looked up through the partition.
+  // Returns the log of a partition. If `queue_id` is 0, the queue is looked up through the partition.
   LogId of_pid(Pid pid, std::uint64_t queue_id) const {
     if (queue_id == 0)
       if (const auto partition = view.partition(pid)) queue_id = view.queue(partition->queue)->hash;
     return queue_id == 0 ? kSystemLog : layout.of_partition(LogId{queue_id}, pid);
   }
-  // A deletion must not recreate a log that has been removed.
+  // Returns `log` if it exists, and otherwise the system log, because a deletion must not recreate a log that
+  // has been removed.
   LogId existing_or_system(LogId log) const { return log == kSystemLog || exists(log) ? log : kSystemLog; }
 
   template <class E>
@@ -58,13 +60,14 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   std::vector<LogId> logs;
   const LogOf log_of{{layout, view, exists}};
   for (const auto& effect : entry.effects) {
-    // These effects of Kafka producers occur together with appends. Routing them to the system log would add
-    // the sync of a second log to each of those appends.
+    // These changes to the state of Kafka producers select no log, because they occur together with appends.
+    // Routing them to the system log would add the sync of a second log to each of those appends.
     if (std::holds_alternative<machine::SequenceSet>(effect) ||
         std::holds_alternative<machine::TransactorSet>(effect) ||
         std::holds_alternative<machine::TimeRangeSet>(effect))
       continue;
-    // A GroupRateSet occurs together with claims, and must not add a log to their entry either.
+    // An update of a group's rate limit state selects no log. It occurs together with new leases, and must
+    // not add the sync of another log to their entry.
     if (std::holds_alternative<machine::GroupRateSet>(effect)) continue;
 
     const LogId log = std::visit(log_of, effect);

@@ -16,12 +16,13 @@ namespace queen::broker {
 // Returns whether a log exists. A queue's log is removed once it is empty.
 using LogExists = std::function<bool(LogId)>;
 
-// Returns the entry's logs, sorted and distinct; the system log if there is no other. A deletion or new
-// partition start goes to the system log if its queue's log has been removed.
+// Returns the logs that the entry is written to, sorted and distinct; the system log if there is no other. A
+// deletion, or a change of a partition's first retained offset, goes to the system log if its queue's log has
+// been removed.
 std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout& layout,
                                 const store::View& view, const LogExists& exists);
 
-// The inputs of log routing, borrowed for one call.
+// What is needed to choose the logs that an entry is written to. The references are borrowed for one call.
 struct RoutingContext {
   const qlog::Layout& layout;
   const store::View& view;

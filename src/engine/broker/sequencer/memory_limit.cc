@@ -7,7 +7,8 @@
 
 namespace queen::broker {
 namespace {
-// With a smaller budget, nearly every entry would wait for a checkpoint of its own.
+// The least memory that a checkpoint is allowed. With less, nearly every entry would wait for a checkpoint of
+// its own.
 constexpr std::uint64_t kCheckpointBudgetMin = 4 << 20;
 }  // namespace
 

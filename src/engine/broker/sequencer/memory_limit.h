@@ -15,12 +15,12 @@ class MemoryLimit {
  public:
   MemoryLimit(MemorySettings settings, Logger log) : settings_(std::move(settings)), log_(std::move(log)) {}
 
-  // True from when usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and log
-  // events call these thresholds watermarks.
+  // True from when memory usage reaches `high_pct` until it falls below `low_pct`. The settings, errors and
+  // log events call these thresholds watermarks.
   bool reached() const { return reached_.load(std::memory_order_relaxed); }
   // True while this node or another voter of the group has reached its memory limit.
   bool refuses_growth() const { return reached() || short_voter_.load(std::memory_order_relaxed) != 0; }
-  // As of the last check().
+  // Returns the process's memory usage as of the last check().
   std::uint64_t used_bytes() const { return used_bytes_; }
   // The memory that one checkpoint may take: half of the free memory. Usage above `high_pct` is not counted,
   // so the budget does not shrink further once the limit is reached.
@@ -29,7 +29,7 @@ class MemoryLimit {
   std::int64_t free_bytes() const;
   // Returns the error for a refused write, which names the usage, the limit and the remedy.
   std::string error_text() const;
-  // Measures the process and updates reached(). Does nothing if there is no limit.
+  // Measures the process's memory and updates reached(). Measures nothing if there is no limit.
   void check();
 
  private:

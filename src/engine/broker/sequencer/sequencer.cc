@@ -15,7 +15,7 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest that a request can have
+constexpr std::int64_t kLongestDeadlineUs = 60'000'000;  // the longest timeout that a request can have
 constexpr std::int64_t kDeadlineSweepUs = 100'000;
 // The pause between two steps of building the store's indexes, in which readers get the store's lock.
 constexpr std::int64_t kIndexingPauseUs = 1'000;
@@ -96,8 +96,8 @@ replica::Events Sequencer::replicator_events() {
   return events;
 }
 
-// Rejects the queued commands when an epoch begins or ends. The entries in flight are kept, because they may
-// still commit under another leader.
+// Called when this node begins or ceases to lead (an epoch begins or ends). Rejects the queued commands. The
+// entries that are already proposed are kept, because they may still commit under another leader.
 void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
   std::vector<Pending> queued;
   {
@@ -132,8 +132,8 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   if (!cause_.empty()) return RequestError{ErrorCode::retry, "this node is not accepting writes: " + cause_};
   if (stopping_) return RequestError{ErrorCode::retry, "this node is stopping"};
 
-  // A forwarded command is valid only in the term that it was sent for. Its origin sends it again in a later
-  // term, so planning this copy there too would apply the command twice.
+  // A forwarded command is valid only in the term that it was sent for. The node that forwarded it sends it
+  // again in a later term, so planning this copy in that term too would apply the command twice.
   if (!epoch_ || (command.origin && command.origin->term != epoch_->term)) return not_leader_error();
   if (command.leader_term != 0 && command.leader_term != epoch_->term) return not_leader_error();
 
@@ -153,7 +153,8 @@ std::optional<RequestError> Sequencer::check_accepting(const machine::Command& c
   return std::nullopt;
 }
 
-// Ensures that commands beyond the queue depth time out even if the planner is stalled.
+// While more than `command_queue_depth` commands are queued, schedules a check that fails those whose
+// deadline has passed, so that they time out even if the planner is stalled.
 void Sequencer::schedule_deadline_sweep() {
   if (sweep_scheduled_) return;
   sweep_scheduled_ = true;
@@ -230,7 +231,7 @@ void Sequencer::fail_all(const RequestError& error) {
   for (auto& pending : queue) pending.done(RequestError{ErrorCode::retry, error.error});
 }
 
-// Sends the outcomes of `waiters`. An outcome that was planned without an entry is held until a majority
+// Sends the outcomes of `waiters`. The outcome of a batch that wrote no log entry is held until a majority
 // confirms that this node still leads in `term`, because a leader that has been deposed without knowing it
 // plans from stale state.
 void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
@@ -243,7 +244,9 @@ void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
       INVARIANT(waiter.depends_on <= applied(), "an outcome that depends on entry {} is sent at entry {}",
                 waiter.depends_on.value, applied().value);
       waiter.done(std::move(waiter.outcome));
-      waiter.charge.reset();  // the receiver of the outcome has charged its own response by now
+      // Release the memory counted for the outcome. Its receiver has charged its own response to the budget
+      // by now.
+      waiter.charge.reset();
     }
   }
 
@@ -287,7 +290,8 @@ void Sequencer::run_planner() {
   bool lost = false;
   {
     MutexLock lock(mutex_);
-    // After the log has lost entries, nothing is planned until all earlier entries have been applied.
+    // After the log has failed to write entries, nothing is planned until all entries before them have been
+    // applied.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
@@ -326,8 +330,9 @@ void Sequencer::take_batch() {
     threads_.apply->post([late = std::move(late)]() mutable { reject(std::move(late), deadline_error()); });
 }
 
-// At the first batch of an epoch, restarts the planner and log time from the store. The overlay may hold the
-// effects of entries that another leader has overwritten.
+// At the first batch after this node has become the leader, restarts the planner and the entry timestamps
+// from the store. The planner may still hold the uncommitted changes of entries that another leader has
+// overwritten.
 void Sequencer::enter_epoch(const replica::Epoch& epoch) {
   if (std::exchange(planned_epoch_, epoch.number) == epoch.number) return;
   planner_.reset();
@@ -391,7 +396,7 @@ void Sequencer::plan(const replica::Epoch& epoch) {
 }
 
 // Returns a planned command to a caller that asked for it, and saves it in `waiter` if it may be retried
-// after a full volume. Otherwise its buffers are freed now, before the entry makes copies of its own.
+// after the disk was full. Otherwise its buffers are freed now, before the log entry makes copies of its own.
 void Sequencer::keep_for_retry(Pending& planned, Waiter& waiter) {
   const bool may_retry = !planned.retried && !planned.command.grows();
   if (planned.keep) *planned.keep = std::move(planned.command);
@@ -404,14 +409,15 @@ void Sequencer::keep_for_retry(Pending& planned, Waiter& waiter) {
     waiter.command = std::move(planned.command);
 }
 
-// Returns index 0 if no entry is in flight.
+// Returns the index of the newest entry that is proposed and not yet applied, or 0 if there is none.
 EntryIndex Sequencer::newest_in_flight() const {
   const MutexLock lock(mutex_);
   return in_flight_.empty() ? EntryIndex{} : in_flight_.back().index;
 }
 
-// Searches the id index on a reader thread, and submits the command again with the answers. The command keeps
-// its admission permit meanwhile, which bounds the memory of the commands that wait for a search.
+// Searches the deduplication index for transaction ids on a reader thread, and submits the command again with
+// the answers. The command keeps its admission permit meanwhile, which bounds the memory of the commands that
+// wait for a search.
 void Sequencer::look_up_ids(Pending pending, std::vector<machine::IdLookup> lookups) {
   threads_.readers->post([this, pending = std::move(pending), lookups = std::move(lookups)]() mutable {
     const Status status = ids_.look_up(lookups, pending.command.evicted_ids);
@@ -444,7 +450,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
 
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
-    // These hold only for an accepted entry. If the epoch has just ended, `index` may belong to the next one.
+    // These invariants hold only for an entry that the replicator has accepted. If this node has just lost
+    // the leadership, `index` may belong to a later term.
     INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
     INVARIANT(continues_in_flight, "entry {} of term {} does not continue the entries in flight", index.value,
               epoch.term);
@@ -456,7 +463,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   std::vector<Waiter> rejected;
   {
     MutexLock lock(mutex_);
-    if (in_flight_.empty() || in_flight_.back().index != index) return;  // fail_all() has responded
+    // Return if fail_all() has already responded to the entry's commands.
+    if (in_flight_.empty() || in_flight_.back().index != index) return;
     rejected = std::move(in_flight_.back().waiters);
     in_flight_.pop_back();
   }
@@ -464,7 +472,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
   if (cluster() == nullptr) return fail(std::move(rejected), {ErrorCode::retry, proposed.error().what});
   {
-    // The overlay now has an entry that the log lacks, so nothing more may be planned in this epoch.
+    // The planner's state now includes an entry that the log lacks, so nothing more may be planned until this
+    // node next becomes the leader.
     const MutexLock lock(mutex_);
     epoch_.reset();
   }
@@ -514,9 +523,9 @@ void Sequencer::schedule_indexing() {
   threads_.apply->post_after(kIndexingPauseUs, [this] { continue_indexing(); });
 }
 
-// Takes one step of building the store's ready sets and backlog counters. When a counter is complete, the
-// planner's overlay may still have an incomplete copy of it, which steady writes would keep there forever.
-// `draining_` therefore pauses planning until the overlay is empty.
+// Takes one step of building the store's indexes of ready partitions and its backlog counters. When a counter
+// is complete, the planner's overlay of unapplied changes may still have an incomplete copy of it, which
+// steady writes would keep there forever. `draining_` therefore pauses planning until the overlay is empty.
 void Sequencer::continue_indexing() {
   if (!stopped_cause().empty()) return;
   bool counted = false;

@@ -57,7 +57,7 @@ class HeldMemory;
 // Orders commands into entries, proposes them, hands the committed ones to the Applier, and responds.
 class Sequencer {
  public:
-  // All run on the apply thread.
+  // Callbacks into the rest of the replica. All of them run on the apply thread.
   struct Hooks {
     // Receives the commands that are about to be planned. Returns true if the hook has submitted further
     // commands that should be planned in the same step.
@@ -65,7 +65,7 @@ class Sequencer {
     Applier::Hooks apply;
     // Only in a cluster. Runs after each entry has been applied, when applied() includes the entry.
     std::function<void(const replica::LogEntry&, const machine::Entry&)> applied;
-    // Only in a cluster. This node begins or ceases to accept commands.
+    // Only in a cluster. Runs when this node begins or ceases to accept commands as the leader.
     std::function<void(bool leading)> leadership;
   };
   Sequencer(const ReplicaContext& context, Checkpointer& checkpointer, DiskLimit& disk_limit,
@@ -74,7 +74,8 @@ class Sequencer {
 
   // Starts after recovery. `next` is the index after the end of the log.
   void start(EntryIndex next, const replica::Factory& make_replicator);
-  // Thread-safe. `done` runs exactly once: on a pipeline thread or, if rejected at once, on the caller's.
+  // Queues a command for planning. Thread-safe. `done` runs exactly once: on a pipeline thread or, if the
+  // command is rejected at once, on the caller's.
   void submit(Pending&& pending);
   // Rejects new commands and blocks until the accepted ones have completed. In a cluster, completion depends
   // on other nodes, so the accepted commands are abandoned instead. Idempotent.
@@ -84,7 +85,7 @@ class Sequencer {
   void poison(const Error& cause);
   std::string stopped_cause() const;
   const Applier& applier() const { return applier_; }
-  // Returns how far log time is ahead of the wall clock.
+  // Returns how far log time (the clock that stamps entries) is ahead of the wall clock.
   std::int64_t clock_lead_us() const { return clock_.lead_us(); }
 
   EntryIndex applied() const { return EntryIndex{applied_.load(std::memory_order_acquire)}; }
@@ -107,10 +108,12 @@ class Sequencer {
     // Pending::keep, the command is saved in `*keep` instead.
     std::optional<machine::Command> command;
     machine::Command* keep = nullptr;
-    // True if the command's batch has no entry, whose commit would prove that this node still leads.
+    // True if the command's batch wrote no log entry, whose commit would prove that this node still leads. A
+    // majority must then confirm the leadership before the outcome is sent.
     bool unconfirmed = false;
-    ResponseBudget::Charge charge = nullptr;  // for the KV values in `outcome`
-    EntryIndex depends_on{};                  // the newest entry that `outcome` may depend on
+    // Counts the KV values in `outcome` against the memory budget for responses.
+    ResponseBudget::Charge charge = nullptr;
+    EntryIndex depends_on{};  // the newest entry that `outcome` may depend on
   };
   // An entry that is proposed and not yet applied, with the outcomes that are sent once it is applied.
   struct InFlight {
@@ -164,14 +167,14 @@ class Sequencer {
   const Hooks hooks_;
   Applier applier_;
   Logger log_;
-  const std::int64_t started_at_us_;  // wall time
+  const std::int64_t started_at_us_;  // when this replica was opened, in wall time
   qlog::CompressorPool compressors_;
-  LogClock clock_;                           // apply thread
-  machine::Planner planner_;                 // apply thread
-  std::uint64_t planned_epoch_ = 0;          // apply thread
-  std::vector<Pending> batch_;               // apply thread; the commands of the running step
-  std::deque<replica::EntryPtr> committed_;  // apply thread; committed entries that wait for apply
-  bool indexing_scheduled_ = false;          // apply thread
+  LogClock clock_;                           // stamps new entries; apply thread only
+  machine::Planner planner_;                 // used only on the apply thread
+  std::uint64_t planned_epoch_ = 0;          // the period of leadership of the last batch; apply thread only
+  std::vector<Pending> batch_;               // the commands being planned; apply thread only
+  std::deque<replica::EntryPtr> committed_;  // committed entries that wait for apply; apply thread only
+  bool indexing_scheduled_ = false;          // a call of continue_indexing() is posted; apply thread only
   StepMeter plan_steps_{threads_.apply->clock()}, apply_steps_{threads_.apply->clock()};
   std::unique_ptr<replica::Replicator> replicator_;
 

@@ -9,14 +9,16 @@
 
 namespace queen::broker {
 
-// Reading a thread's CPU time is a system call, so steps that begin within a millisecond on one thread share
-// a reading. A result may therefore be up to a millisecond too high.
+// Measures the CPU time of the longest recent step of the planner or of apply. Reading a thread's CPU time is
+// a system call, so steps that begin within a millisecond on one thread share a reading. A result may
+// therefore be up to a millisecond too high.
 class StepMeter {
  public:
   // `clock` must outlive the meter.
   explicit StepMeter(Clock& clock) : clock_(clock) {}
 
-  // Call begin() and end() on the thread that runs the step. Steps must not overlap.
+  // Call begin() and end() around the work to be measured, on the thread that runs it. Two measurements must
+  // not overlap.
   void begin();
   void end();
   // Returns the CPU time of the longest step in this half minute and the one before. Thread-safe.
