@@ -10,54 +10,65 @@
 namespace queen::machine {
 
 struct Bounds {
-  // Frame bytes in a pop, whose response is built in memory. Further messages stay unclaimed. The first
-  // message is delivered whatever its size.
+  // The most message bytes that one pop leases, because its response is built in memory. The first message is
+  // delivered whatever its size.
   Bound<std::uint64_t> pop_bytes{32 << 20, AtLeast{1}};
-  // Redriven messages in a lease. The next lease has the rest.
+  // The most redriven messages (dead letters returned to their group) in one lease. Later leases get the
+  // rest.
   Bound<std::uint64_t> redriven_per_lease{1'000, AtLeast{1}};
-  // Messages after the cursor that an ack without a lease searches. The ack of a message beyond them fails.
+  // How many messages after the cursor are searched for the transaction id of an ack without a lease. The ack
+  // of a message beyond them fails.
   Bound<std::int64_t> ack_search_messages{1 << 20, AtLeast{1}};
-  // Evicted messages after the cursor that an ack without a lease reads from the log. The ack of a message
-  // beyond them fails.
+  // How many messages after the cursor an ack without a lease reads from the log, if their ids are no longer
+  // in memory. The ack of a message beyond them fails.
   Bound<std::int64_t> ack_cold_messages{65'536, AtLeast{1}};
-  // Messages before the cursor in the first step of the search for a repeated ack. The search then widens.
+  // How many messages before the cursor are searched first to recognise a repeated ack. The search then
+  // widens.
   Bound<std::int64_t> ack_look_back_messages{1'024, AtLeast{1}};
-  // Slots of one fingerprint in the deduplication index. A lookup that finds this many searches the rows.
+  // The most slots that the deduplication index gives to one fingerprint of a transaction id. A lookup that
+  // finds this many scans the partition's appends instead.
   Bound<std::size_t> dedup_repeats{32, AtLeast{1}};
 
-  // Partitions in a step of a seek. Another step follows.
+  // The most partitions whose cursors a seek moves in one step (one command). A larger seek takes more steps.
   Bound<std::size_t> seek_partitions{1'000, AtLeast{1}};
-  // Queues that a step of changing a subscription examines. Another step follows.
+  // The most queues that a change of a group's subscription start examines in one step (one command).
   Bound<std::size_t> subscribe_queues{1'000, AtLeast{1}};
-  // Messages that a step removes from a partition's start, unless it removes all. Another step follows.
+  // The most messages that one step (one command) removes from the start of a partition. It does not apply if
+  // all of the partition's messages are removed.
   Bound<std::int64_t> removal_messages{65'536, AtLeast{1}};
-  // Partitions and cursors, or dead letters, in a step of a purge. Another step follows.
+  // The most partitions and cursors, or dead letters, that the purge of a queue or partition handles in one
+  // step (one command).
   Bound<std::size_t> purge_rows{500, AtLeast{1}};
-  // Rows in a step of deleting a queue, a group, a tenant, garbage or producers. Another step follows.
+  // The most rows that one step (one command) deletes, when deleting a queue, a consumer group, a tenant, the
+  // rows left by deleted partitions, or expired Kafka producers.
   Bound<std::size_t> deletion_rows{1'000, AtLeast{1}};
-  // Dead letters in a step of trimming a queue. Another step follows.
+  // The most dead letters that one command deletes because they exceed their queue's limits on age and count.
   Bound<std::size_t> trim_dead_letters{256, AtLeast{1}};
-  // Bytes of dead letters in a step of trimming, which decodes each row with its payload. Another step
-  // follows.
+  // Limits the bytes of excess dead letters that one command deletes, because it decodes each with its
+  // payload.
   Bound<std::size_t> trim_bytes{1 << 20, AtLeast{1}};
-  // Bytes of copies that a step of a redrive moves. The next step has the other dead letters.
+  // Limits the payload bytes of the dead letters that one step of a redrive returns to their consumer groups.
+  // The next step takes the remaining dead letters.
   Bound<std::size_t> redrive_copy_bytes{1 << 20, AtLeast{1}};
 
-  // Rows that a step of an erasure deletes. Another step follows.
+  // The most rows (timers, dead letters, traces and so on) that the erasure of a partition deletes in one
+  // step (one command).
   Bound<std::size_t> erase_rows{500, AtLeast{1}};
-  // Bytes of timers, and of staged records, that a step of an erasure scans, because neither has an index by
-  // partition. Another step follows.
+  // How many bytes of timers, and of records in open Kafka transactions, the erasure of a partition scans in
+  // one step (one command). Neither has an index by partition.
   Bound<std::size_t> erase_scan_bytes{1 << 20, AtLeast{1}};
-  // Receipts of completed erasures that a new erasure examines for expiry. With a bound of n, at most about
-  // one receipt in n is kept after it has expired.
+  // Each new erasure checks this many receipts (stored results) of completed erasures, and deletes the
+  // expired ones. With a bound of n, at most about one receipt in n is kept after it has expired.
   Bound<std::size_t> receipts_examined{4, AtLeast{1}};
 
-  // Bytes in a row of tombstones. Another row is begun.
+  // The size at which a KV row of tombstones, which tell a sink of deleted partitions, is full and another is
+  // begun.
   Bound<std::size_t> tombstone_bytes{32 << 10, AtLeast{1}};
-  // Bytes of messages in a range of the time index, and so in a lookup's read. Another range is begun.
+  // The index from timestamps to offsets has one row for each range of about this many message bytes. A
+  // lookup by time reads one such range.
   Bound<std::uint64_t> time_range_bytes{1 << 20, AtLeast{1}};
-  // Ranges of the time index below a partition's start, roughly. Records in the lake or in a compacted
-  // topic's base outlast retention, so their ranges are merged to stay near this number.
+  // Roughly how many offset ranges the index by timestamp keeps below a partition's start. Records in the
+  // lake and compacted records outlast retention, so their ranges are merged to stay near this number.
   Bound<std::uint64_t> history_time_ranges{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

@@ -27,12 +27,15 @@ constexpr std::string_view kTooManyFailures =
 constexpr std::string_view kPartitionHeld =
     "the partition is held after a message's last attempt; release it, or skip or dead-letter that message";
 constexpr std::string_view kNoError = "Retries exhausted";
-// Leases held longer than this are excluded from the autopilot's throughput estimate.
+// Leases held longer than this are excluded from the estimate of a group's throughput, from which pops choose
+// their batch size automatically.
 constexpr std::int64_t kSampleLeaseUs = 300 * kSecondUs;
-// Limits the cursors that one command searches for the leases of retried acks that name no group.
+// A retried ack that names no consumer group is matched to its lease by searching the partition's cursors.
+// This limits how many cursors one command searches.
 constexpr std::size_t kCursorsSearchedMax = 4'096;
 
-// Returns the error for dead letters whose item has none: the first error of any nack. May point into `ack`.
+// Returns the error text for a dead letter whose ack item gives none: the first error of any item that is not
+// `completed`, or a default. The result may point into `ack`.
 std::string_view common_error(const AckCommand& ack) {
   for (const AckItem& other : ack.items)
     if (other.status != AckStatus::completed && other.error && !other.error->empty()) return *other.error;
@@ -76,8 +79,9 @@ void request_read(const AckContext& context, const std::optional<ColdRead>& read
     context.out.cold_reads.push_back(*read);
 }
 
-// Requests the evicted hashes of a live lease. Its settled messages matter only if their ack is repeated.
-// They are read here only below txns_start, because cold_look_back() covers the later ones when needed.
+// Asks the broker to read from disk the id hashes of leased messages that are no longer in memory. Messages
+// that are already acked matter only if their ack is repeated, so they are requested only below txns_start
+// (the oldest remembered id); cold_look_back() requests the later ones when needed.
 void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   if (has_own_hashes(cursor) || cursor.on_redriven()) return;
@@ -88,8 +92,8 @@ void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   request_read(context, target.read_evicted(std::max(delivered.first, cursor.committed + 1), delivered.last));
 }
 
-// Requests copies of the leased messages that may become dead letters and lie below txns_start, where a new
-// dead letter cannot keep a record in the log.
+// Asks the broker to read copies of the leased messages that may become dead letters and lie below
+// txns_start. The log may drop records below that offset, so a new dead letter cannot refer to them.
 void request_copies(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const LeasedRange delivered = delivered_range(cursor);
@@ -101,7 +105,8 @@ void request_copies(const AckContext& context, const AckTarget& target) {
     return !item.payload && makes_dead_letter(target, item);
   };
   if (std::ranges::none_of(target.items, lacks_copy)) return;
-  // A redriven message already pins its record or holds a copy, unless release 0.1 redrove it from the lake.
+  // A redriven message (a dead letter returned to its group) needs no read: its row already keeps the log
+  // record alive or holds a copy. The exception is one that release 0.1 redrove from the lake.
   if (cursor.on_redriven() &&
       (!target.only_in_lake(from) ||
        has_redriven_copy(context.cycle.view, target.pid, target.group.name.view(), from)))
@@ -112,7 +117,8 @@ void request_copies(const AckContext& context, const AckTarget& target) {
   if (!context.ack.cold.copied(read)) context.out.cold_reads.push_back(read);
 }
 
-// Requests the cold reads that ack_target() will need, unless the command already has their results.
+// Asks the broker for the reads from disk that ack_target() will need, unless the command already has their
+// results.
 void request_cold_reads(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const bool live = lease_live(cursor, context.cycle.now);
@@ -135,14 +141,14 @@ void request_cold_reads(const AckContext& context, const AckTarget& target) {
                target.only_in_lake(from) ? target.read_evicted(from, to) : cold_part(target, from, to));
 }
 
-// Resolves the target's items to offsets above the committed offset.
+// Finds the offset of each acked message by its transaction id, searching only after the committed offset.
 ItemOffsets resolve_ahead(const AckContext& context, const AckTarget& target, bool leased) {
   if (target.cursor.on_redriven()) return resolve_redriven(context.cycle, target);
   if (leased) return resolve_leased(context.cycle, target);
   return resolve_between(context.cycle, target, target.cursor.committed + 1, target.partition.last_offset);
 }
 
-// Returns one ResolvedAck for each message that the items resolved to, sorted by offset.
+// Returns one ResolvedAck for each distinct message that the ack's items name, sorted by offset.
 PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget& target,
                                      const ItemOffsets& offsets) {
   PerItem<ResolvedAck> resolved;
@@ -152,7 +158,8 @@ PerItem<ResolvedAck> merge_by_offset(const AckContext& context, const AckTarget&
     if (offsets[i]) resolved.push_back({*offsets[i], item.status, &item});
   }
 
-  // Of the items for one message, the first with the highest precedence is kept.
+  // If several items ack one message, the first with the strongest status (dlq, failed, retry, completed, in
+  // that order) is kept.
   const auto order = [](const ResolvedAck& one) {
     return std::tuple(one.offset, -precedence(one.status), one.item);
   };
@@ -199,7 +206,7 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
     context.cycle.emit(std::move(effect));
 }
 
-// Records the group's throughput for autopilot pops.
+// Records how fast the group has acked the leased batch, so that pops can choose their batch size.
 void sample_drain(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
   const std::int64_t held = context.cycle.now - target.cursor.lease_acquired.value_or(context.cycle.now);
   const std::int64_t moved = settlement.cursor.committed - target.cursor.committed;
@@ -208,7 +215,7 @@ void sample_drain(const AckContext& context, const AckTarget& target, const Sett
       .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
 }
 
-// Emits the dead letters and the cursor of a settlement.
+// Emits the dead letters and the new cursor that result from an ack.
 void write(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
            const PerItem<ResolvedAck>& resolved, const Settlement& settlement) {
   for (const ResolvedAck* message : settlement.dead_lettered) add_dead_letter(context, target, *message);
@@ -219,9 +226,9 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
                 .row = settlement.cursor,
                 .failed_delta = settlement.failed,
                 .queue_id = target.queue.hash};
-  // An ack also completes the messages that the cursor passes and that no item names. But a nack that could
-  // not be resolved, such as that of a message which has just expired from the lake, may refer to any of
-  // those messages. In that case their earlier dead letters stay.
+  // An ack also completes the messages that the cursor passes and that no item names, which deletes their
+  // earlier dead letters. But a nack whose message was not found, for example because it has just expired
+  // from the lake, may refer to any of those messages. In that case the dead letters stay.
   bool completes_others = true;
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
@@ -238,7 +245,8 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
         CountsAdd{.tenant = target.queue.tenant, .queue = target.queue.name, .dropped = settlement.dropped});
 }
 
-// Sets the item outcomes. Resolved items succeed, duplicates succeed as no-ops, and the rest fail.
+// Sets the outcome of each ack item. An item succeeds if its message was found after the cursor, succeeds as
+// a no-op if it repeats an earlier ack, and fails otherwise.
 void set_item_outcomes(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
                        const Settlement& settlement) {
   std::vector<std::size_t> unresolved;
@@ -261,7 +269,8 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
     if (!out.success) out.error = kUnresolvable;
   }
 
-  // The broker searches the log for the items that may repeat the ack of a message whose row is evicted.
+  // An item whose message was not found may repeat the ack of a message whose id is no longer in memory. The
+  // outcome lists such items, and the broker searches the log for them.
   const auto range = unresolved.empty() ? std::nullopt : cold_look_back(target);
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
@@ -278,7 +287,8 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
-    // The hashes of a redriven batch may have been forgotten. The matching lease id is then taken as proof.
+    // The transaction ids of redriven messages may be too old to be remembered. The matching lease id is then
+    // taken as proof that the item belongs to the batch.
     out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
   }
@@ -312,7 +322,8 @@ void ack_target(const AckContext& context, AckTarget& target) {
 
   const auto offsets = resolve_ahead(context, target, live);
   const PerItem<ResolvedAck> resolved = merge_by_offset(context, target, offsets);
-  // Only an operator ends a hold. A late ack without a lease, of the held message or a later one, must not.
+  // A partition that is held (blocked after a message's last attempt) is freed only by an operator. So a late
+  // ack without a lease, of the blocking message or a later one, is refused.
   if (target.cursor.held() && !resolved.empty()) return context.fail(target.items, kPartitionHeld);
 
   Settlement settlement{.cursor = target.cursor, .dead_lettered = {}};
@@ -339,13 +350,14 @@ const store::Group* group_of_lease(const AckContext& context, Pid pid, const sto
   return group_knowing_lease(view, pid, lease, context.cursors_left);
 }
 
-// Loads the rows of targets. It resolves the queue, group and lease only when they differ from the last
-// target's.
+// Loads the partition, queue, group and cursor for each set of ack items that share a partition and lease. It
+// looks up the queue and group, and parses the lease id, only when they differ from the previous set's.
 class TargetLoader {
  public:
   explicit TargetLoader(const AckContext& context) : context_(context), view_(context.cycle.view) {}
 
-  // If a row is missing, fails the items and returns nullopt.
+  // Loads the rows for the ack items of one partition. If the partition or the cursor does not exist, fails
+  // the items and returns nullopt.
   std::optional<AckTarget> load(Pid pid, std::span<const std::size_t> items) {
     const AckItem& first = context_.ack.items[items.front()];
     const auto partition = view_.partition(pid);
@@ -379,7 +391,7 @@ class TargetLoader {
   }
 
  private:
-  // Returns whether the queue is the tenant's.
+  // Sets `queue_` and `group_`. Returns whether the queue exists and belongs to the command's tenant.
   bool resolve_queue(store::QueueId id) {
     if (queue_ == nullptr || queue_->id != id) {
       queue_ = view_.queue(id);
@@ -404,8 +416,8 @@ struct ItemRun {
   std::span<const std::size_t> items;
 };
 
-// Groups the items by partition and lease, in order of first appearance. The result borrows from `order`,
-// which must be empty. Fails items with an invalid id.
+// Groups the ack's items by partition and lease, in order of first appearance. The result borrows from
+// `order`, which must be empty. Items with an invalid partition id are failed.
 std::vector<ItemRun> group_items(const AckContext& context, std::vector<std::size_t>& order) {
   const std::vector<AckItem>& items = context.ack.items;
   PerItem<Pid> pids(items.size());
@@ -456,13 +468,14 @@ AckOutcome plan(Cycle& cycle, const Command& command, const AckCommand& ack, Ack
     targets.push_back(std::move(*target));
   }
 
-  // Change nothing until the cold data of every target is available.
+  // If any partition needs data from disk, change nothing. The broker reads it and submits the ack again.
   if (!out.cold_reads.empty()) return out;
 
   const bool several_leases =
       std::ranges::adjacent_find(ack.items, std::not_equal_to(), &AckItem::lease_id) != ack.items.end();
   for (AckTarget& target : targets) {
-    // An earlier target, with another lease in the same partition, may have moved the cursor.
+    // Reload the cursor: earlier items of this ack, for another lease in the same partition, may have moved
+    // it.
     if (several_leases) {
       target.cursor = cycle.view.cursor(target.pid, target.group.id).value();
       to_head_cursor(target.cursor);

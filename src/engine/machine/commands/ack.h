@@ -11,19 +11,20 @@ BOOST_DESCRIBE_ENUM(AckStatus, completed, failed, retry, dlq)
 
 struct AckItem {
   static constexpr std::size_t kOriginalFields = 9;
-  SharedBytes partition_id;  // as sent; decimal digits
-  SharedBytes lease_id;      // as sent, empty = none
+  SharedBytes partition_id;  // unparsed, as the client sent it; valid if it is decimal digits
+  SharedBytes lease_id;      // unparsed, as the client sent it; empty if the ack has no lease
   Hash128 hash;              // xxh3_128 of the transactionId
   SharedBytes transaction_id;
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
-  Uuid dlq_id;  // generated for every item that is not completed
+  Uuid dlq_id;  // the id for a dead letter of the message; generated for every item that is not `completed`
   // A copy of the message for a dead letter. The broker adds it if the item may be dead-lettered and the
-  // message is below txns_start, where a dead letter cannot refer to the log.
+  // message is below the partition's txns_start, where the log may drop its record.
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
-  // Set with `dlq` if the broker, not a consumer, gives up on a message that has used up its deliveries.
-  // OnExhausted::hold then applies. Needs kPacedDeliveryVersion.
+  // Set with the status `dlq` if the broker, not a consumer, gives up on a message that has used up its
+  // deliveries. A queue with OnExhausted::hold then blocks the partition instead of making a dead letter.
+  // Needs kPacedDeliveryVersion.
   bool exhausted = false;
 
   bool may_dead_letter() const { return status == AckStatus::failed || status == AckStatus::dlq; }
@@ -38,10 +39,10 @@ struct AckCommand {
   static constexpr std::size_t kOriginalFields = 3;
   std::string group{kQueueMode};
   std::vector<AckItem> items;
-  ColdData cold;  // results of earlier cold reads
-  // Set if the messages come from a pop with a delivery_limit. A retryLimit that has its default value is
-  // then ignored. If the queue has another retryLimit, a message that exceeds it always becomes a dead
-  // letter. Needs kKafkaStorageVersion.
+  ColdData cold;  // data that the broker has read from disk because an earlier outcome asked for it
+  // Set if the acked messages come from a Kafka share group's pop with a delivery_limit. The queue's
+  // retryLimit is then ignored if it has its default value. With any other retryLimit, a message that exceeds
+  // it always becomes a dead letter. Needs kKafkaStorageVersion.
   bool delivery_limited = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
@@ -52,7 +53,7 @@ BOOST_DESCRIBE_STRUCT(AckCommand, (), (group, items, cold, delivery_limited))
 
 struct AckItemOutcome {
   bool success = false;
-  std::string error;  // empty = null
+  std::string error;  // why the item failed; empty if it succeeded
   bool lease_released = false, dlq = false, noop = false;
 };
 BOOST_DESCRIBE_STRUCT(AckItemOutcome, (), (success, error, lease_released, dlq, noop))
@@ -60,14 +61,14 @@ BOOST_DESCRIBE_STRUCT(AckItemOutcome, (), (success, error, lease_released, dlq, 
 struct AckOutcome {
   static constexpr std::size_t kOutcomeId = 3;
   std::vector<AckItemOutcome> items;
-  // Items reported as unresolvable because no append row has their hash. They are duplicate acks, and
-  // succeed, if the log has their hash within `range`.
+  // Ack items that were failed because their transaction ids are not in memory. The broker searches `range`
+  // of the log for them; an item found there repeats an earlier ack, and succeeds.
   struct LookBack {
     ColdRead range;
     std::vector<std::size_t> items;
   };
   std::vector<LookBack> look_back;
-  std::vector<ColdRead> cold_reads;  // if not empty, nothing changed; read and resubmit
+  std::vector<ColdRead> cold_reads;  // data to read from disk before resubmitting; if any, nothing changed
 };
 BOOST_DESCRIBE_STRUCT(AckOutcome::LookBack, (), (range, items))
 BOOST_DESCRIBE_STRUCT(AckOutcome, (), (items, look_back, cold_reads))

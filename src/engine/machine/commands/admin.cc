@@ -11,7 +11,8 @@ std::optional<store::EphemeralRow> declared(const Cycle& cycle, const Command& c
   return store::kEphConfig.get(cycle.view, {command.tenant, queue});
 }
 
-// Returns the id of a key that is in use and not among `held`.
+// Returns the id of an encryption key that is recorded as in use but is missing from `held`, the ids of the
+// keys that the submitting node has.
 std::optional<std::string> key_not_held(const View& view, std::string_view held) {
   std::optional<std::string> missing;
   store::kFlags.each(view, {}, [&](const store::FlagKey& key, const Bytes& value) {
@@ -27,8 +28,8 @@ std::optional<std::string> key_not_held(const View& view, std::string_view held)
 
 RequestResult<Nothing> plan(Cycle& cycle, const Command&, const FlagCommand& body) {
   std::optional<Bytes> value = body.value;
-  // The submitting node has checked this too, but its store may not yet have had a key that another node
-  // recorded.
+  // Refuse to record an encryption key if the submitting node lacks one that is in use. That node has checked
+  // this too, but may not yet have applied the entry in which another node recorded its key.
   if (body.name.starts_with(kKeyFlagPrefix) && value && value->starts_with(kKeyInUseIfHeld)) {
     if (auto id = key_not_held(cycle.view, *value))
       return RequestError{ErrorCode::encryption_key_missing, *std::move(id)};

@@ -10,9 +10,9 @@ namespace queen::machine {
 // The flags that record the encryption keys of a Raft group (docs/formats/encryption.md).
 inline constexpr std::string_view kKeyFlagPrefix = "encryption_key/";  // followed by the key id
 inline constexpr std::string_view kKeyInUse = "in_use", kKeyLost = "lost";
-// In a FlagCommand, this value followed by the ids of the keys that the node holds, separated by spaces, sets
-// kKeyInUse only if no other key is in use. Otherwise the outcome has the code encryption_key_missing, and
-// the id of such a key as its error.
+// A conditional value for an encryption key's flag, followed by the ids of the keys that the node holds,
+// separated by spaces. A FlagCommand with it sets the flag to kKeyInUse only if the node holds every key in
+// use. Otherwise it fails with encryption_key_missing, and the error text is the id of a missing key.
 inline constexpr std::string_view kKeyInUseIfHeld = "in_use ";
 
 // Sets or clears a feature flag.
@@ -57,7 +57,7 @@ BOOST_DESCRIBE_STRUCT(EphemeralConfigureCommand, (), (queue, row))
 
 struct EphemeralConfigureOutcome {
   static constexpr std::size_t kOutcomeId = 23;
-  store::EphemeralRow row;  // as stored
+  store::EphemeralRow row;  // the queue's configuration as it is now stored
 };
 BOOST_DESCRIBE_STRUCT(EphemeralConfigureOutcome, (), (row))
 
@@ -74,11 +74,11 @@ BOOST_DESCRIBE_STRUCT(EphemeralDeleteCommand, (), (queue))
 
 struct EphemeralDeleteOutcome {
   static constexpr std::size_t kOutcomeId = 24;
-  bool declared = false;  // a declaration existed
+  bool declared = false;  // whether the ephemeral queue had a declaration to delete
 };
 BOOST_DESCRIBE_STRUCT(EphemeralDeleteOutcome, (), (declared))
 
-// Has no effect. Completes once everything planned before it has been applied.
+// A command without effects. It completes once all commands planned before it have been applied.
 struct BarrierCommand {
   static constexpr std::size_t kCommandId = 12;
   using Outcome = Nothing;

@@ -8,8 +8,8 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
-// Returns whether the pass may still replace the base. Configs, groups and sinks may have changed since it
-// began.
+// Returns whether a compaction pass may still replace the partition's compacted records with its result. The
+// topic's configs, consumer groups and sinks may have changed since the pass began.
 bool may_finish(const Cycle& cycle, const CleanCommand& body, const store::Partition& partition) {
   const CleanedRange& range = body.range;
   if (range.policy != cleaning_policy(cycle.view, *cycle.view.queue(partition.queue))) return false;

@@ -6,40 +6,45 @@
 
 namespace queen::machine {
 
-// The records that a pass has moved from the log into the base, and the policy under which it did so.
+// The records that a compaction pass has moved from the log into the partition's base (its compacted
+// records), and the policy under which it did so.
 struct CleanedRange {
-  std::int64_t end = 0;  // the new log_start
-  // Records below this offset have superseded earlier records with the same key. It is at least `end`.
+  std::int64_t end = 0;  // the first offset that stays in the log, which becomes the partition's log_start
+  // Compaction has removed every record that a later record below this offset supersedes by having the same
+  // key. It is at least `end`.
   std::int64_t mapped_end = 0;
   std::int64_t moved_at = 0;        // the timestamp of the record before `end`; 0 if log_start stays
   std::int64_t oldest_live_at = 0;  // the timestamp of the record at `end`
-  std::uint64_t bytes = 0;          // uncompressed, of the appends that end in the range
-  std::int64_t start = 0;           // retention and erasure have removed the records below this
+  std::uint64_t bytes = 0;          // uncompressed size of the appends whose last record was moved
+  std::int64_t start = 0;           // retention and erasure have removed the records below this offset
   CleaningPolicy policy = {};
-  std::int64_t cut_bytes = 0;  // see store::BaseRow
+  std::int64_t cut_bytes = 0;  // size of the append that the new log_start falls inside, if any
 };
 BOOST_DESCRIBE_STRUCT(CleanedRange, (),
                       (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy, cut_bytes))
 
-// One step of a pass. It does nothing unless the partition's log_start and base still equal `log_start` and
-// `base`. So a pass ends when anything else removes records, and a step that is repeated has no effect.
+// One step of a compaction pass over a partition. It does nothing unless the partition's log_start and its
+// row of compacted records still equal `log_start` and `base`. So a pass ends when anything else removes
+// records, and a step that is repeated has no effect.
 struct CleanCommand {
   static constexpr std::size_t kCommandId = 43;
   using Outcome = struct CleanOutcome;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
-  // `begin` and `discard` drop the blocks of an unfinished pass. `finish` replaces the base.
+  // `write` stores a block of the records that survive compaction. `finish` makes those blocks the
+  // partition's compacted records. `begin` and `discard` drop the blocks of an unfinished compaction pass.
   enum class Step : std::uint8_t { begin, write, finish, discard };
 
   Pid pid;
   Step step = Step::begin;
   std::int64_t log_start = 0;
   std::optional<store::BaseRow> base = {};
-  // For `write` and `finish`: `block` is the next block as a record's payload, and may be empty. `pass`
-  // describes the blocks of the pass including that one.
+  // For the steps `write` and `finish`: `block` is the next block of compacted records, encoded as the
+  // payload of a log record, and may be empty. `pass` describes all blocks of this compaction pass, including
+  // that one.
   SharedBytes block = {};
   bool compressed = false;
   store::BlockChain pass = {};
-  CleanedRange range = {};  // for `finish`
+  CleanedRange range = {};  // what the compaction pass has moved out of the log; only for Step::finish
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + block.size(); }
@@ -51,7 +56,8 @@ BOOST_DESCRIBE_STRUCT(CleanCommand, (), (pid, step, log_start, base, block, comp
 struct CleanOutcome {
   static constexpr std::size_t kOutcomeId = 37;
   bool done = false;
-  std::optional<store::BaseRow> base = {};  // after the step, if it was done
+  // The row that describes the partition's compacted records after the step; set only if `done`.
+  std::optional<store::BaseRow> base = {};
 };
 BOOST_DESCRIBE_STRUCT(CleanOutcome, (), (done, base))
 

@@ -23,7 +23,8 @@ struct Cycle;
 
 inline constexpr std::string_view kQueueMode = "__QUEUE_MODE__";  // the default consumer group
 
-// For estimates: what a command, one of its items, and a deleted dead letter or cursor add to an entry.
+// The estimated bytes that a command, one of its items, and the deletion of a dead letter or cursor add to a
+// log entry.
 inline constexpr std::uint64_t kCommandBytes = 256, kItemBytes = 32, kDeletionBytes = 128;
 
 // The outcome of a command that has nothing to report.
@@ -32,26 +33,27 @@ struct Nothing {
 };
 BOOST_DESCRIBE_STRUCT(Nothing, (), ())
 
-// Remembers the first rule that a command breaks.
+// Collects the validity checks of a command from another node, and remembers the first that fails.
 class CommandRules {
  public:
-  // Bounds offsets, sizes and microseconds, so that adding a timestamp or a count to one cannot overflow.
+  // The largest offset, size or time in µs that a command may contain, so that adding a timestamp or a count
+  // to it cannot overflow.
   static constexpr std::int64_t kMagnitudeMax = std::int64_t{1} << 62;
 
   void require(bool holds, std::string_view problem);
   void within(std::string_view name, std::int64_t value, std::int64_t min, std::int64_t max = kMagnitudeMax);
   void cold_data(const ColdData& cold);
-  // Empty if no rule was broken.
+  // Describes the first check that failed. Empty if the command is valid.
   const std::string& problem() const { return problem_; }
 
  private:
   std::string problem_;
 };
 
-// What the body of a command must declare. No part has a default, so that a new command does not compile
-// until its author has decided each. A body also needs an overload of detail::plan() that returns its
-// Outcome, or a RequestResult of it. If its rows may exceed the tenant's memory limit, it says how far in a
-// constant `kChargedUpTo` or a member `charged_up_to()`.
+// What the type of a command must declare. No member has a default, so that a new command does not compile
+// until its author has decided each. The type also needs an overload of detail::plan() that returns its
+// Outcome, or a RequestResult of it. If the rows that it writes may exceed the tenant's memory limit, it says
+// how far in a constant `kChargedUpTo` or a member `charged_up_to()`.
 template <class T>
 concept CommandBody = requires(const T& body, CommandRules& rules) {
   // The numbers under which the command and its outcome are encoded. Both count from 0 without gaps, and
@@ -62,18 +64,18 @@ concept CommandBody = requires(const T& body, CommandRules& rules) {
   // must agree, indexes, and numbers that they calculate with. Names need no check, because the planner rolls
   // back a command with an empty or oversized one.
   body.check(rules);
-  // The bytes that it adds to an entry, for batching and admission control.
+  // Estimates the bytes that the command adds to a log entry, for batching and admission control.
   { body.estimated_bytes() } -> std::same_as<std::uint64_t>;
-  // Whether it adds data, and is refused when the node is full. False for whatever is needed to drain a node:
-  // pops, acks, positions, lease renewals, deletions and maintenance.
+  // Whether the command adds data, and is therefore refused when the node is full. False for whatever is
+  // needed to drain a node: pops, acks, offset commits, lease renewals, deletions and maintenance.
   { body.grows() } -> std::same_as<bool>;
 };
 
 // When the broker stops submitting the steps of a command that has not ended.
 enum class StopsAt : std::uint8_t {
-  deadline,  // at the caller's deadline
-  end,       // never: the deadline only limits the wait for the first step
-  slice,     // at the deadline, or after kStepSliceUs with an outcome that tells the caller to go on
+  deadline,  // stop at the caller's deadline
+  end,       // run to the end; the deadline only limits the wait for the first step
+  slice,     // stop at the deadline, or after kStepSliceUs with an outcome that tells the caller to go on
 };
 inline constexpr std::int64_t kStepSliceUs = 5'000'000;
 
@@ -86,8 +88,9 @@ concept SteppedCommand = requires(T& body, const typename T::Outcome& last) {
   { body.advance(last) } -> std::same_as<bool>;
 };
 
-// A command whose outcome may ask for evicted append rows. The broker reads them into `cold` and submits the
-// command again, after calling `repeat(outcome)` if the command has that member.
+// A command whose outcome may ask for data about appends that is no longer in memory. The broker reads it
+// from disk into `cold` and submits the command again, after calling `repeat(outcome)` if the command has
+// that member.
 template <class T>
 concept ColdCommand = requires(T& body, const typename T::Outcome& outcome) {
   body.cold;

@@ -13,8 +13,8 @@
 namespace queen::machine {
 namespace {
 
-// Returns the option's entry in `integers`, or null if the option was not sent. For a rate limit it is the
-// entry of `.messages`.
+// Returns the value that the command gives for a numeric queue option, or null if the option was not sent.
+// For a rate limit it returns the `.messages` part.
 const std::optional<std::int64_t>* given_integer(const ConfigureCommand& configure,
                                                  const QueueOption& option) {
   const auto given =
@@ -117,7 +117,7 @@ std::optional<RequestError> check_options(const store::View& view, const Configu
 namespace detail {
 namespace {
 
-// Returns the error text if the row has options that cannot be combined, or else an empty string.
+// Returns the error text if the queue has options that cannot be combined, or else an empty string.
 std::string_view conflict_of(const store::QueueRow& row) {
   if (row.read_beyond_retention && row.retention_sink_hold.empty())
     return "readBeyondRetention needs retentionSinkHold; turn both off, or neither";
@@ -128,7 +128,7 @@ std::string_view conflict_of(const store::QueueRow& row) {
   return {};
 }
 
-// Sets the limits of one group. The command has passed check_options().
+// Sets the delivery limits of one consumer group of the queue. The command has passed check_options().
 RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& command,
                                                 const ConfigureCommand& configure) {
   using store::GroupLimits;
@@ -166,7 +166,8 @@ RequestResult<ConfigureOutcome> configure_group(Cycle& cycle, const Command& com
   return ConfigureOutcome{std::move(row)};
 }
 
-// Refuses new options that the queue's compacted records, present or future, would not allow.
+// Refuses to turn on an option that is incompatible with compaction (readBeyondRetention) if the queue is a
+// compacted topic or still has compacted records.
 std::optional<RequestError> check_allows_compacted(const store::View& view, const store::Queue& queue,
                                                    const store::QueueRow& options) {
   const auto excludes_them = [](const store::QueueRow& row) {
@@ -217,7 +218,8 @@ store::QueueRow row_to_configure(const store::QueueRow* old, const ConfigureComm
   return row;
 }
 
-// Moves the values that the cluster's data version does not support yet to their QueueOption::inactive.
+// Turns off the queue options that the cluster's data version does not support yet, and saves each requested
+// value in the field that QueueOption::inactive names.
 void deactivate_unsupported(const store::View& view, store::QueueRow& row) {
   for (const QueueOption& option : kQueueOptions) {
     const auto deactivate = [&]<class Value>([[maybe_unused]] Value store::QueueRow::* member) {

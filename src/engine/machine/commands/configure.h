@@ -15,18 +15,19 @@ struct ConfigureCommand {
   static constexpr std::size_t kOriginalFields = 5;
   std::string queue;
   bool replace = false;
-  // By API name, e.g. "leaseTime". Booleans are 0 or 1, and fractions are in thousandths. A rate limit has
-  // up to three entries, such as "rateLimit.messages", "rateLimit.seconds" (a fraction) and
-  // "rateLimit.burst".
+  // The numeric options, by API name such as "leaseTime". Booleans are 0 or 1, and fractions are in
+  // thousandths. A rate limit has up to three entries, such as "rateLimit.messages", "rateLimit.seconds" (a
+  // fraction) and "rateLimit.burst".
   std::map<std::string, std::optional<std::int64_t>> integers;
-  std::map<std::string, std::optional<std::string>> texts;  // also the names of enumerators
+  std::map<std::string, std::optional<std::string>> texts;  // the string and enum options, by API name
   Uuid queue_uuid;                                          // used if the queue is created
-  // If `group` is not empty, the command changes the kGroupOptions of that group, which by default inherits
-  // the queue's. Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a Kafka consumer group,
-  // or too many groups).
+  // If not empty, the command changes the delivery limits (kGroupOptions) of this consumer group, which by
+  // default inherits the queue's. Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a
+  // Kafka consumer group, or too many groups with their own limits).
   std::string group = {};
 
-  // Adds an option from a value that parse_topic_config() has returned.
+  // Adds a queue option that was given as a Kafka topic config. `text` is the result of parse_topic_config(),
+  // or nullopt to restore the default.
   void add(const QueueOption& option, const std::optional<std::string>& text);
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }

@@ -15,7 +15,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// The rows that a control names. `queue` is valid until a QueueUpsert is emitted.
+// The queue, and the partition if any, that a pause, unblock or purge names. `queue` is valid until a
+// QueueUpsert is emitted.
 struct Controlled {
   const store::Queue* queue = nullptr;
   std::optional<Pid> pid = {};
@@ -32,14 +33,14 @@ RequestResult<Controlled> find_controlled(const View& view, std::string_view ten
   return RequestError{ErrorCode::not_found, fmt::format("queue {} has no partition {}", queue, *partition)};
 }
 
-// Returns the error for a control on a Kafka consumer group. A Fetch names no group, so the broker can
-// neither withhold messages from such a group nor deliver them to it again.
+// Returns the error for pausing or unblocking a Kafka consumer group. A Fetch names no group, so the broker
+// can neither withhold messages from such a group nor deliver them to it again.
 RequestError reads_by_offset(std::string_view group, std::string_view remedy) {
   return {ErrorCode::conflict,
           fmt::format("{} is a Kafka consumer group, which reads by offset; {}", group, remedy)};
 }
 
-// Adds `pause` to the sorted `list`, or removes the one with its key.
+// If `paused`, adds `pause` to the sorted `list`. Otherwise removes the element that has the same key.
 template <class Pause, class Key>
 void set_pause(std::vector<Pause>& list, Key Pause::* key, const Pause& pause, bool paused) {
   const auto at = std::ranges::lower_bound(list, pause.*key, {}, key);
@@ -74,7 +75,8 @@ struct Unblocker {
 
     if (body.action != UnblockCommand::Action::release) return settle_head();
     if (held) return start_afresh();
-    // An expired lease stays, so that the next pop counts it towards maxDeliveries.
+    // Change nothing unless there is a live lease or a retry delay to end. An expired lease stays in the
+    // cursor, so that the next pop counts it towards maxDeliveries.
     if (!leased && !(cursor && cursor->retry_at > cycle.now)) return out;
     cursor->retry_at.reset();
     return end_lease();
@@ -96,7 +98,7 @@ struct Unblocker {
     return out;
   }
 
-  // Skips or dead-letters the head message.
+  // Skips or dead-letters the message that the group would get next, or that blocks its partition.
   RequestResult<UnblockOutcome> settle_head() {
     const GroupStart start = cursor ? GroupStart{.offset = cursor->committed + 1}
                                     : GroupStart{.since_us = store::subscription_start_us(*group.row)};
@@ -122,7 +124,8 @@ struct Unblocker {
     return start_afresh();
   }
 
-  // Puts the cursor where the group's first pop would. Returns false if that needs a cold read.
+  // Gives a group that has no cursor in the partition the one that its first pop would create. Returns false
+  // if that needs a read from disk.
   bool start_cursor() {
     ColdRead cold_read;
     const auto first = first_retained_since(cycle.view, body.cold, {out.pid, queue.hash, partition},
@@ -134,7 +137,8 @@ struct Unblocker {
     return first.has_value();
   }
 
-  // Sets `out.offset` to the head message. Fails if there is none, or if the command expects another.
+  // Sets `out.offset` to the message that the group would get next. Fails if there is none, or if the command
+  // expects another offset.
   std::optional<RequestError> find_head() {
     const bool redriven = cursor->on_redriven();
     const std::int64_t first =
@@ -202,8 +206,8 @@ std::int64_t empty_partition(Cycle& cycle, const store::Queue& queue, Pid pid) {
   return compacted + row.last_offset + 1 - row.log_start;
 }
 
-// Deletes the partition's redriven messages. Returns false if `rows_left` has run out, so that more may
-// remain.
+// Deletes the partition's redriven messages (dead letters waiting for redelivery), and subtracts them from
+// `rows_left`. Returns false if that reaches 0, so that more may remain.
 bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
   std::vector<SharedBytes> groups;
   cycle.view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
@@ -215,7 +219,8 @@ bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
 }
 
 void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
-  // A change of a partition updates the ready set of every group.
+  // Purging a partition costs its own row plus one update for each consumer group, in the group's set of
+  // partitions with messages to deliver.
   const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
   const std::size_t effects_before = cycle.entry.effects.size();
 
@@ -233,7 +238,7 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
 }
 
 // One step of deleting a partition. Its dead letters go first, in as many steps as they need. The last step
-// turns the partition into garbage, whose other rows are collected later.
+// marks the partition as deleted, and leaves its other rows to GarbageCommand.
 void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
@@ -292,7 +297,7 @@ RequestResult<PauseOutcome> plan(Cycle& cycle, const Command& command, const Pau
 
 void end_pause(Cycle& cycle, const Command& command, PauseCommand pause) {
   pause.paused = false;
-  // The only error is that the group or partition does not exist, and then it has no pause to end.
+  // The error can be ignored: it only means that the group or partition does not exist, and so is not paused.
   [[maybe_unused]] const auto ended = plan(cycle, command, pause);
 }
 
@@ -313,7 +318,8 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
   PurgeOutcome out{.from_pid = body.from_pid, .pid_end = first_step ? cycle.log.next_pid : body.pid_end};
   const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
   if (!found && first_step) return found.error();
-  if (!found || found->pid >= Pid{out.pid_end}) return out;  // the target was deleted between two steps
+  // The queue or partition was deleted, and perhaps recreated, between two steps of the purge.
+  if (!found || found->pid >= Pid{out.pid_end}) return out;
 
   store::QueueRow options = *found->queue->row;
   if (found->pid && is_numbered_partition(cycle.view, *found->queue, *found->pid))

@@ -6,13 +6,13 @@
 
 namespace queen::machine {
 
-// Stops or allows new leases: of a group, in a partition, or if neither is named, in the whole queue. Codes:
-// conflict (the queue has the most pauses that store::Pauses allows).
+// Pauses or resumes the granting of leases for a consumer group, for a partition or, if neither is named, for
+// the whole queue. Codes: conflict (the queue has the most pauses that store::Pauses allows).
 struct PauseCommand {
   static constexpr std::size_t kCommandId = 31;
   using Outcome = struct PauseOutcome;
   std::string queue;
-  std::optional<std::string> group, partition;  // at most one
+  std::optional<std::string> group, partition;  // what to pause or resume; at most one is set
   bool paused = true;
 
   void check(CommandRules&) const {}
@@ -27,14 +27,16 @@ struct PauseOutcome {
 };
 BOOST_DESCRIBE_STRUCT(PauseOutcome, (), (changed))
 
-// Ends a group's lease, retry delay or hold in one partition. `skip` and `dead_letter` also settle the head
-// message, which is the held message or else the one that the group would get next. Codes: conflict (there is
-// no head message, or `offset` or `lease_id` is out of date).
+// Frees a partition for a group by ending its lease, its retry delay, or the hold that follows a message's
+// last attempt. `skip` and `dead_letter` also move the cursor past the head message, which is the one that
+// caused the hold or else the one that the group would get next. Codes: conflict (there is no head message,
+// or `offset` or `lease_id` is out of date).
 struct UnblockCommand {
   static constexpr std::size_t kCommandId = 32;
   using Outcome = struct UnblockOutcome;
   enum class Action : std::uint8_t { release, skip, dead_letter };
-  // What a dead letter needs from the log. The broker reads it when the outcome asks for it.
+  // The fields of a message that are needed to dead-letter it. The broker reads them from the log or the lake
+  // when the outcome has `needs_message`.
   struct Message {
     static constexpr std::size_t kOriginalFields = 3;
     Pid pid;
@@ -47,11 +49,13 @@ struct UnblockCommand {
 
   std::string queue, partition, group;
   Action action = Action::release;
-  std::optional<std::int64_t> offset = {};  // the expected head message; not for `release`
-  std::optional<Uuid> lease_id = {};        // the expected lease, if the group has one
-  std::string error = {};                   // of the dead letter; by default the message's last error
+  // The offset of the message that the caller expects to skip or dead-letter. Ignored for `release`.
+  std::optional<std::int64_t> offset = {};
+  // If set, the command fails when the group has a live lease with another id.
+  std::optional<Uuid> lease_id = {};
+  std::string error = {};  // the dead letter's error text; by default the message's last error
   std::optional<Message> message = {};
-  ColdData cold = {};  // results of earlier cold reads
+  ColdData cold = {};  // data that the broker has read from disk because an earlier outcome asked for it
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const {
@@ -69,10 +73,11 @@ struct UnblockOutcome {
   static constexpr std::size_t kOutcomeId = 29;
   Pid pid;
   bool changed = false;
-  std::int64_t offset = -1;  // of the head message; -1 for `release`
+  std::int64_t offset = -1;  // the message that was skipped or dead-lettered; -1 for Action::release
   std::optional<Uuid> dlq_id = {};
-  bool needs_message = false;             // nothing changed; resubmit with the message at `offset`
-  std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
+  bool needs_message = false;  // nothing changed; resubmit with the message at `offset`
+  // Data to read from disk before resubmitting; if any, nothing changed.
+  std::vector<ColdRead> cold_reads = {};
 };
 BOOST_DESCRIBE_STRUCT(UnblockOutcome, (), (pid, changed, offset, dlq_id, needs_message, cold_reads))
 
@@ -86,8 +91,9 @@ struct PurgeCommand {
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue;
   std::optional<std::string> partition = {};
-  bool force = false;                       // purge even if a sink has not committed the messages
-  std::uint64_t from_pid = 0, pid_end = 0;  // from the previous step's outcome
+  bool force = false;  // purge even if a sink has not yet written the messages to the lake
+  // The partition ids [from_pid, pid_end) remain to be purged. Both come from the previous step's outcome.
+  std::uint64_t from_pid = 0, pid_end = 0;
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kCommandBytes * (1 + kDefaultBounds.purge_rows); }
@@ -98,10 +104,11 @@ BOOST_DESCRIBE_STRUCT(PurgeCommand, (), (queue, partition, force, from_pid, pid_
 
 struct PurgeOutcome {
   static constexpr std::size_t kOutcomeId = 30;
-  std::uint64_t messages = 0, dead_letters = 0;  // removed by this step
+  std::uint64_t messages = 0, dead_letters = 0;  // how many this step of the purge has removed
   bool done = true;
   std::uint64_t from_pid = 0;
-  std::uint64_t pid_end = 0;  // excludes partitions created after the first step
+  // Partitions from this id on were created after the purge began, and are left alone.
+  std::uint64_t pid_end = 0;
 
   void add(const PurgeOutcome& earlier) {
     messages += earlier.messages;

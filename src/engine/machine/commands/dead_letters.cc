@@ -30,7 +30,8 @@ DeadLetterDeleteOutcome plan(Cycle& cycle, const Command& command, const DeadLet
   return {ids.size()};
 }
 
-// The caller prepared the copy earlier. Dead letters are immutable, so only their existence is rechecked.
+// Pushes the copy of a dead letter that the broker has prepared, and deletes the dead letter. Dead letters
+// are immutable, so the copy is current as long as the dead letter still exists.
 RequestResult<DeadLetterReplayOutcome> plan(Cycle& cycle, const Command& command,
                                             const DeadLetterReplayCommand& body) {
   using Verdict = DeadLetterReplayOutcome::Verdict;

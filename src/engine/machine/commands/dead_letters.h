@@ -30,7 +30,8 @@ struct DeadLetterDeleteOutcome {
 };
 BOOST_DESCRIBE_STRUCT(DeadLetterDeleteOutcome, (), (removed))
 
-// Deletes and counts one step of the dead letters that excess_dead_letters() finds.
+// Deletes a bounded number of the dead letters that exceed the queue's limits on age and count, and adds them
+// to the queue's counter of removed dead letters.
 struct DeadLetterTrimCommand {
   static constexpr std::size_t kCommandId = 44;
   using Outcome = DeadLetterDeleteOutcome;
@@ -70,11 +71,11 @@ struct DeadLetterReplayOutcome {
   static constexpr std::size_t kOutcomeId = 12;
   enum class Verdict : std::uint8_t {
     moved,
-    duplicate,  // already replayed to this destination; nothing changed
+    duplicate,  // the dead letter was already replayed to this destination; nothing changed
     gone,       // there is no such dead letter: nothing changed
   };
   Verdict verdict = Verdict::gone;
-  std::uint64_t offset = 0;  // offset of the copy, or of the earlier copy for a duplicate
+  std::uint64_t offset = 0;  // offset of the replayed message; for a duplicate, that of the earlier replay
 };
 BOOST_DESCRIBE_ENUM(DeadLetterReplayOutcome::Verdict, moved, duplicate, gone)
 BOOST_DESCRIBE_STRUCT(DeadLetterReplayOutcome, (), (verdict, offset))

@@ -26,7 +26,8 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
   return ids;
 }
 
-// Plans the purge of a tenant. It keeps no progress: each step removes the first kind of row that remains.
+// Plans one step of deleting all rows of a tenant. No progress is stored: each step deletes from the first
+// table in which the tenant still has rows.
 class PurgeStep {
  public:
   PurgeStep(Cycle& cycle, const Command& command) : cycle_(cycle), command_(command) {}
@@ -34,7 +35,7 @@ class PurgeStep {
   TenantPurgeOutcome run() {
     out_.found = tenant_has_rows(cycle_.view, tenant());
     if (kPurgedFirst.any([this](const auto& table) { return remove_first(table); })) return out_;
-    // Garbage rows name no tenant, so all of them have to go.
+    // The rows left by deleted partitions name no tenant, so those of all tenants have to be deleted first.
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
 
     remove_first(store::kQuotas);
@@ -48,7 +49,8 @@ class PurgeStep {
  private:
   const std::string& tenant() const { return command_.tenant; }
 
-  // Removes one step's worth of the tenant's rows in the table. Returns false if the tenant has none there.
+  // Deletes as many of the tenant's rows in the table as one command may. Returns false if the tenant has
+  // none there.
   bool remove_first(const auto& table) {
     const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : cycle_.bounds.deletion_rows.get();
     const std::vector<Bytes> keys = table.keys_of_tenant(cycle_.view, tenant(), limit);
@@ -57,7 +59,8 @@ class PurgeStep {
     return !keys.empty();
   }
 
-  // emit() and the overloads of remove() return whether the step has room for another row.
+  // emit() and the overloads of remove() delete one row of the tenant, and return whether the command has
+  // room to delete another.
   bool emit(Effect deletion) {
     cycle_.emit(std::move(deletion));
     return true;
@@ -71,14 +74,16 @@ class PurgeStep {
   bool remove(Keyspace, const store::QuotaKey& key) {
     return emit(QuotaSet{key.kind, key.tenant, std::nullopt});
   }
-  // A transaction may have many staged rows, so each open one ends the step.
+  // Deleting a Kafka transactional id also deletes the rows of its open transaction. There may be many, so
+  // nothing else is then deleted in this command.
   bool remove(Keyspace, const store::TransactorKey& key) {
     const bool staged = store::kTransactors.get(cycle_.view, key).value().staged.rows > 0;
     return emit(TransactorSet{key, std::nullopt}) && !staged;
   }
   bool remove(Keyspace table, const store::QueueKey& key) {
     if (table == Keyspace::eph_config) return emit(EphemeralConfigDelete{key.tenant, key.queue});
-    // To count the deleted partitions, it is enough to look at as many as one step can delete.
+    // Remember the partitions that one step of the queue's deletion can remove, to count afterwards how many
+    // are gone.
     const auto pids =
         partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, cycle_.bounds.deletion_rows);
     plan(cycle_, command_, QueueDeleteCommand{key.queue, 0});
@@ -118,8 +123,9 @@ std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::s
   return pids;
 }
 
-// A large queue is emptied in steps: dead letters first, then partitions, oldest first. Once the steps reach
-// partitions created after the first one, the queue takes no new ones, so pushes cannot prolong the deletion.
+// A large queue is deleted in steps: dead letters first, then partitions, oldest first. Once the steps reach
+// partitions created after the deletion began, the queue takes no new ones, so pushes cannot prolong the
+// deletion.
 QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteCommand& body) {
   const auto* row = queue_row(cycle.view, command.tenant, body.queue);
   if (!row) return {.existed = body.pid_end != 0, .done = true, .pid_end = body.pid_end};
@@ -128,7 +134,8 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
 
   const std::size_t step = cycle.bounds.deletion_rows;
   const auto dead_letters = dead_letters_of(cycle.view, command.tenant, body.queue, step + 1);
-  // Each partition may be in the ready set of each group.
+  // Deleting a partition may update an index of each consumer group, so more groups allow fewer partitions
+  // per command.
   const std::size_t groups = std::max<std::size_t>(fan_out_of(cycle, command.tenant, body.queue), 1);
   const std::size_t pids_max = std::clamp<std::size_t>(kFanOutMax / groups, 1, step);
   auto pids = partitions_of(cycle.view, command.tenant, body.queue, 0, ~0ULL, pids_max + 1);
@@ -154,9 +161,9 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   return out;
 }
 
-// The tables with rows of a group. Deleting a group removes its rows from `groups`, `cursors`, `redriven` and
-// `group_rates`. Its dead letters stay, and its redriven messages become dead letters again. Offsets that an
-// open transaction has staged for it end with that transaction.
+// The tables with rows of a consumer group. Deleting a group removes its rows from `groups`, `cursors`,
+// `redriven` and `group_rates`. Its dead letters stay, and its redriven messages become dead letters again.
+// Offsets that an open Kafka transaction has staged for it end with that transaction.
 constexpr store::TableList<store::kGroups, store::kCursors, store::kRedriven, store::kDlqByPos,
                            store::kStaged, store::kGroupRates>
     kTablesOfGroups{};
@@ -164,8 +171,8 @@ static_assert(store::handles_all(kTablesOfGroups,
                                  [](const store::AnyTable& table) { return table.has_group; }),
               "decide below what the deletion of a group does to the table");
 
-// The registration is deleted before the cursors. A pop between two steps registers the group again and may
-// resume from a cursor that is about to be deleted.
+// Plans one step of deleting a consumer group. Its registration is deleted before its cursors. A pop between
+// two steps registers the group again and may resume from a cursor that is about to be deleted.
 GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteCommand& body) {
   GroupDeleteOutcome out;
   if (body.from_pid == 0 && !body.keep_registration) {
@@ -200,7 +207,8 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
 
   DeleteChunk chunk;
   chunk.limit = static_cast<std::uint32_t>(cycle.bounds.deletion_rows);
-  // Each partition has at least a row or two, so more would rarely fit the limit.
+  // Each deleted partition has left at least a row or two, so the rows of more partitions would rarely fit in
+  // `chunk.limit`.
   const std::size_t pids_max = chunk.limit / 2;
   store::kGarbage.each(cycle.view, {}, [&](const store::PidKey& key) {
     chunk.pids.push_back(key.pid);

@@ -5,7 +5,8 @@
 
 namespace queen::machine {
 
-// The size of a step depends on the store, so it is estimated from its limit.
+// The estimated log bytes of one step of a deletion. The real size depends on the stored rows, so this
+// assumes the most rows that a step may delete.
 inline constexpr std::uint64_t kDeletionStepBytes =
     kCommandBytes + kDefaultBounds.deletion_rows * kDeletionBytes;
 
@@ -17,7 +18,7 @@ struct QueueDeleteCommand {
   static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue;
-  std::uint64_t pid_end = 0;  // from the first step's outcome; 0 in the first step
+  std::uint64_t pid_end = 0;  // the first partition id created after the deletion began; 0 in the first step
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
@@ -30,7 +31,7 @@ struct QueueDeleteOutcome {
   static constexpr std::size_t kOutcomeId = 7;
   bool existed = false;
   bool done = true;
-  std::uint64_t pid_end = 0;  // partitions with lower ids existed at the first step
+  std::uint64_t pid_end = 0;  // partitions with lower ids existed when the deletion began
 };
 BOOST_DESCRIBE_STRUCT(QueueDeleteOutcome, (), (existed, done, pid_end))
 
@@ -47,7 +48,7 @@ struct GroupDeleteCommand {
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue, group;
   bool keep_registration = false;
-  std::uint64_t from_pid = 0;  // from the previous step's outcome
+  std::uint64_t from_pid = 0;  // the partition id at which this step begins; from the previous step's outcome
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
@@ -59,8 +60,8 @@ BOOST_DESCRIBE_STRUCT(GroupDeleteCommand, (), (queue, group, keep_registration, 
 struct GroupDeleteOutcome {
   static constexpr std::size_t kOutcomeId = 8;
   bool registration_deleted = false;
-  std::uint32_t cursors = 0;                 // deleted by this step
-  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+  std::uint32_t cursors = 0;                 // how many cursors this step has deleted
+  std::optional<std::uint64_t> resume_from;  // the partition id for the next step; nullopt when done
 
   void add(const GroupDeleteOutcome& earlier) {
     registration_deleted |= earlier.registration_deleted;
@@ -112,7 +113,7 @@ struct TenantPurgeOutcome {
   static constexpr std::size_t kOutcomeId = 26;
   bool found = false;            // the tenant had rows before this step
   bool done = false;             // the tenant has no rows after this step
-  std::uint64_t partitions = 0;  // deleted by this step
+  std::uint64_t partitions = 0;  // how many of the tenant's partitions this step has deleted
 
   void add(const TenantPurgeOutcome& earlier) {
     found |= earlier.found;

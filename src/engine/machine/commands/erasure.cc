@@ -18,11 +18,12 @@ namespace {
 using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
 
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
-// How long a row of DerivedMessages waits for a sink that cannot reach its bucket. Tombstones wait as long.
+// How long the KV row that lists messages made from possibly erased data (DerivedMessages) is kept for a sink
+// that cannot reach its bucket. The tombstones of deleted partitions are kept as long.
 constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
 
-// Returns the derived messages that the KV row `key` lists, or none if the row was last written before
-// `since`.
+// Returns the list, from the KV row `key`, of messages that the broker has made from possibly erased data.
+// The list is empty if the row was last written before `since`.
 DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const std::string& key,
                              std::int64_t since = 0) {
   const auto row = sink_row(cycle.view, tenant, key);
@@ -30,8 +31,8 @@ DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const 
   return wire::from_json<DerivedMessages>(row->value, key).value_or(DerivedMessages());
 }
 
-// Appends `run`. If the list is full, its last run is extended instead, to cover `run` and any messages
-// between the two.
+// Adds a time range of messages made from possibly erased data to `runs`. If the list is full, its last range
+// is extended instead, to cover the new one and any messages between the two.
 void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run& run) {
   if (runs.size() < DerivedMessages::kRunsMax) return runs.push_back(run);
   DerivedMessages::Run& last = runs.back();
@@ -40,7 +41,8 @@ void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run
   last.through = std::max(last.through, run.through);
 }
 
-// Stores an erasure under the key of its current stage. `key` has the stage under which it was stored so far.
+// Stores an erasure's row. The key includes the erasure's stage, so if `row` has reached another stage than
+// `key` names, the row under the old key is deleted.
 void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   if (key.stage != row.stage()) cycle.emit(ErasureSet{key, std::nullopt});
   key.stage = row.stage();
@@ -48,8 +50,8 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   cycle.emit(ErasureSet{std::move(key), std::move(row)});
 }
 
-// Returns whether EraseStep needs a step for the table. The partition's cursors, append rows and base need
-// none, because delete_messages() handles them.
+// Returns whether the erasure of a partition needs a function of its own to delete from the table. Cursors,
+// transaction ids and compacted records need none, because delete_messages() handles them.
 constexpr bool needs_erasing_step(const store::AnyTable& table) {
   return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
          table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases;
@@ -92,8 +94,8 @@ class EraseStep {
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
 
-    // The messages go only when no other row is left. That includes all garbage, which may belong to a
-    // deleted partition of the same name.
+    // The partition's messages are removed only when none of its other rows is left. The rows of all deleted
+    // partitions must be gone too, because one of them may have had the same name.
     if (out_.cursor.next_timer || staged_left() || rows_left_ == 0) return out_;
     const GarbageOutcome garbage = plan(cycle_, command_, GarbageCommand{});
     if (garbage.more) return out_;
@@ -104,9 +106,10 @@ class EraseStep {
   }
 
  private:
-  // For a repetition: moves `before_` past the messages that were derived from erased data. Only a
-  // partition's oldest messages can be removed, so this stops at the first message that must stay. If derived
-  // messages may follow that one, it sets `derived_kept_`, which the receipt reports.
+  // For an erasure that is repeated after a restore: moves the cutoff time `before_` past the messages that
+  // the broker has since made from erased data, such as fired timers. Only a partition's oldest messages can
+  // be removed, so this stops at the first message that must stay. If such derived messages may follow that
+  // one, it sets `derived_kept_`, which the erasure's receipt reports.
   void extend_repetition(const std::optional<ErasureRow>& earlier) {
     const std::int64_t original = *body_.before;
     const std::int64_t latest = std::max(cycle_.now, cycle_.log.max_created_at_us);
@@ -119,8 +122,8 @@ class EraseStep {
       if (!derived_kept_) before_ = run.through + 1;
     }
 
-    // If derived messages were not yet being noted at the time of the erasure, any later message, and any
-    // dead letter of a timer, may be derived.
+    // If the broker was not yet recording which messages it makes from older data when the original erasure
+    // ran, any later message, and any dead letter of a timer, may come from erased data.
     if (notes_begin_at() < original) return;
     const auto pid = store::pid_of(cycle_.view, command_.tenant, body_.queue, body_.partition);
     derived_kept_ =
@@ -129,8 +132,8 @@ class EraseStep {
         (pid && store::kDlqByPos.count(cycle_.view, store::kDlqByPos.prefix(*pid, kTimerGroup), 1) > 0);
   }
 
-  // Returns the time from which derived messages have been noted: when a sink had started and had registered
-  // for the queue.
+  // Returns the time since which the broker has recorded the messages that it makes from possibly erased data
+  // (see note_derived()): when a sink had started and had registered for the queue.
   std::int64_t notes_begin_at() const {
     const auto created = [this](std::string_view key) {
       const auto row = sink_row(cycle_.view, command_.tenant, key);
@@ -146,11 +149,13 @@ class EraseStep {
 
   // Returns whether the erasure removes a message with this timestamp.
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
-  // Like covers(), for rows such as timers. They can be erased one by one, so the original `before` applies,
-  // not the one that extend_repetition() has moved.
+  // Returns whether the erasure removes a row, such as a timer, with this timestamp. Rows can be erased one
+  // by one, so the command's own cutoff applies, not the later one that extend_repetition() sets for
+  // messages.
   bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
-  // Returns whether staged records remain to be examined. They are left alone if `derived_kept_` is set: a
-  // transaction may then have records from before and after a restore, which cannot be told apart.
+  // Returns whether the erasure has yet to examine records of open Kafka transactions. They are left alone if
+  // `derived_kept_` is set: a transaction may then have records from before and after a restore, which cannot
+  // be told apart.
   bool staged_left() const { return writes_row_2_ && !derived_kept_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
@@ -158,8 +163,9 @@ class EraseStep {
     if (body_.before > cycle_.now)
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
 
-    // A repetition skips the checks below, including the limit on running erasures. A restored sink ends no
-    // erasure until it has repeated all of them, so that limit could block it for ever.
+    // An erasure that is repeated after a restore skips the checks below, including the limit on running
+    // erasures. The sink completes no erasure until it has repeated all of them, so that limit could block it
+    // for ever.
     if (body_.before) return std::nullopt;
     if (!body_.whole_partition)
       if (auto error = check_partition_is_entity(cycle_.view, command_.tenant, body_.queue, body_.partition))
@@ -184,7 +190,8 @@ class EraseStep {
     return store::kTimers.count(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), 1) > 0;
   }
 
-  // Finds the partition and sets `end_`. Returns false if that needs a cold read.
+  // Finds the partition, and sets `end_` to the first offset that the erasure keeps. Returns false if that
+  // needs a read from disk.
   bool find_messages() {
     if (queue_ != nullptr) pid_ = cycle_.view.find_partition(queue_->id, body_.partition);
     if (!pid_) return true;
@@ -201,8 +208,9 @@ class EraseStep {
     return first.has_value();
   }
 
-  // In a compacted topic, a repetition can end below log_start, among the records of the base. Returns the
-  // base if it has both erased and later records. If it has only later ones, sets `end_` to its start.
+  // In a compacted topic, the cutoff of an erasure that is repeated after a restore can fall among the
+  // compacted records (the base). Returns the base if it has records both before and after the cutoff. If it
+  // has only later ones, sets `end_` to its start.
   std::optional<store::BaseRow> base_to_split() {
     if (!pid_ || end_ > partition_.log_start) return std::nullopt;
     const auto base = store::kBases.get(cycle_.view, *pid_);
@@ -212,8 +220,9 @@ class EraseStep {
     return std::nullopt;
   }
 
-  // Marks the erased records of the base, which hides them from readers at once. The erasure goes on only
-  // after a pass of the log cleaner has removed them, so that the purge of files finds their blocks unused.
+  // Marks the compacted records before the erasure's cutoff as erased, which hides them from readers at once.
+  // The erasure goes on only after the log cleaner has removed them, so that their blocks are unused by the
+  // time the nodes purge their files.
   RequestResult<EraseOutcome> await_cleaner(store::BaseRow base) {
     if (base.erased_before >= *before_)
       return RequestError{ErrorCode::retry, "the log cleaner is removing the erased records; retry"};
@@ -223,9 +232,9 @@ class EraseStep {
     return out_;
   }
 
-  // Sets `removal_` to the messages before `end_`. Returns false if that needs a cold read, or if they are
-  // too many for one step, in which case it removes some of them. Only a repetition has to add up their
-  // sizes, because a new erasure removes all messages.
+  // Sets `removal_` to the range and size of the messages to erase. Returns false if that needs a read from
+  // disk, or if they are too many for one step, in which case it removes some of them. Only an erasure
+  // repeated after a restore has to add up sizes, because a new erasure removes all messages.
   bool measure_messages() {
     if (!pid_) return true;
     ColdRead cold_read;
@@ -283,8 +292,8 @@ class EraseStep {
       std::uint64_t number = stored.encoded_key == from ? first : 0;
       for (; number < end && bytes < cycle_.bounds.erase_scan_bytes; ++number)
         bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
-      // The size of the transactional id's own row is counted only after its staged rows. Otherwise a large
-      // row could use up every step before any progress is made.
+      // The transactional id's own row counts towards the scan's byte limit only after the rows of its open
+      // transaction. Otherwise a large row could use up the limit in every step before any progress is made.
       if (bytes < cycle_.bounds.erase_scan_bytes) {
         bytes += stored.encoded_key.size() + stored.value.size();
         return true;
@@ -296,8 +305,8 @@ class EraseStep {
     store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
 
     for (StagedInsert& rewrite : rewrites) {
-      // The count of staged records is reset. Produce adds it to the offsets that it returns, and those must
-      // remain lower bounds now that records are gone.
+      // Reset the count of records that the transaction has staged for the partition. Produce adds that count
+      // to the offsets that it returns, and those must remain lower bounds now that records are gone.
       store::SequenceKey key{command_.tenant, rewrite.key.producer_id, body_.queue,
                              partition_number(body_.partition).value_or(-1)};
       if (auto row = store::kSequences.get(cycle_.view, key); row && std::exchange(row->staged, 0) > 0)
@@ -307,11 +316,12 @@ class EraseStep {
     }
   }
 
-  // If the staged row has records of the partition, adds a copy without them to `rewrites`. Returns the bytes
-  // to count towards the step's scan.
+  // If this row of an open Kafka transaction has records of the erased partition, adds a copy without them to
+  // `rewrites`. Returns the bytes to count towards Bounds::erase_scan_bytes.
   std::size_t rewrite_staged(store::StagedKey key, std::vector<StagedInsert>& rewrites) {
     const auto value = store::kStaged.find(cycle_.view, key);
-    if (!value) return kCommandBytes;  // this number belongs to a row of offsets, whose key has a group
+    // This row of the transaction holds committed offsets, not records, so its key also includes a group.
+    if (!value) return kCommandBytes;
     auto row = store::kStaged.row_of(*value);
     const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
       const bool matches = row.topic == body_.queue && append.partition == body_.partition;
@@ -329,8 +339,8 @@ class EraseStep {
     const auto visit = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
       if (at.offset >= end_) return true;
       for (const Uuid& id : ids) {
-        // The dead letter of a timer has no offset, so its time of failure decides whether a repetition
-        // covers it.
+        // The dead letter of a timer has no offset, so an erasure that is repeated after a restore removes it
+        // only if it failed before the erasure's cutoff.
         const bool is_later =
             at.offset < 0 &&
             !covered_originally(
@@ -345,7 +355,7 @@ class EraseStep {
   }
 
   void delete_redriven() {
-    std::map<std::string, std::size_t> counts;  // by group
+    std::map<std::string, std::size_t> counts;  // how many redriven messages to delete, by consumer group
     store::kRedriven.each(cycle_.view, store::kRedriven.prefix(*pid_), [&](const store::DlqByPosKey& at) {
       if (rows_left_ > 0 && at.offset < end_) {
         ++counts[at.group];
@@ -368,8 +378,8 @@ class EraseStep {
     emit_all(std::move(deletions), removed().traces);
   }
 
-  // Deletes all stream state of the partition, even if it was written after `before`, because it may have
-  // been computed from the erased messages.
+  // Deletes all state that streams queries keep for the partition, even if it was written after the erasure's
+  // cutoff, because it may have been computed from the erased messages.
   void delete_stream_state() {
     std::vector<Effect> deletions;
     for (const Bytes& key : store::kStreamsState.keys_of_partition(cycle_.view, *pid_, rows_left_)) {
@@ -396,8 +406,8 @@ class EraseStep {
     for (CursorSet& move : moves) cycle_.emit(std::move(move));
   }
 
-  // Also forgets the messages' transaction ids, because the log keeps a record as long as its id is
-  // remembered.
+  // Removes the erased messages, and also forgets their transaction ids, because the log keeps a record as
+  // long as its id is remembered.
   void delete_messages() {
     move_cursors();
     remove_measured({.txns_start = end_});
@@ -412,11 +422,13 @@ class EraseStep {
     advance_start(cycle_, *pid_, advance);
   }
 
-  // Stores the receipt, and sets the flag that makes every node purge its files.
+  // Stores the erasure's receipt (its ErasureRow), and sets the flag that makes every node purge the erased
+  // data from its files.
   void finish(const std::optional<ErasureRow>& earlier) {
     ErasureRow& row = out_.row.emplace();
     row.partition = body_.partition;
-    // For a new erasure, `before` is the timestamp that a push to the partition would get now.
+    // `before` is the cutoff: older data counts as erased. For a new erasure it is the timestamp that a push
+    // to the partition would get now.
     row.before = before_.value_or(
         std::max(cycle_.now, pid_ ? partition_.last_created_at + 1 : cycle_.partition_created_min));
     row.partition_created_at = pid_ ? partition_.created_at : row.before;
@@ -450,8 +462,8 @@ class EraseStep {
     expire_receipts();
   }
 
-  // Examines a few completed receipts of the queue, and deletes those that have expired. It starts at the
-  // hash of this partition's name, so that different erasures examine different receipts.
+  // Examines a few receipts of the queue's completed erasures, and deletes those that have expired. It starts
+  // at the hash of this partition's name, so that different erasures examine different receipts.
   void expire_receipts() {
     std::vector<store::ErasureKey> expired;
     std::size_t examined = 0;
@@ -474,10 +486,11 @@ class EraseStep {
   const store::Queue* const queue_;
   const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
   std::optional<std::int64_t> before_ = body_.before;
-  bool derived_kept_ = false;  // see ErasureRow
+  // An erasure repeated after a restore may leave something made from erased data.
+  bool derived_kept_ = false;
   std::optional<Pid> pid_;
   store::Partition partition_;
-  std::int64_t end_ = 0;  // the first offset that stays
+  std::int64_t end_ = 0;  // the first offset that the erasure keeps
   Removal removal_;
   std::size_t rows_left_ = cycle_.bounds.erase_rows;
   EraseOutcome out_{body_.cursor};
@@ -513,8 +526,9 @@ std::int64_t last_message_time(const View& view, std::string_view tenant, std::s
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run) {
   if (run.oldest >= cycle.node_started_at) return;
-  // Notes are needed only until the sink has repeated the erasures in its bucket. A sink creates this row
-  // before it reads the bucket, and rewrites it afterwards.
+  // After a restore, messages made from older data need recording only until the sink has repeated the
+  // erasures that its bucket lists. The sink creates this KV row before it reads the bucket, and rewrites it
+  // afterwards.
   const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
   if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
   if (data_version(cycle.view) < kErasureRow2Version || sinks_with_lake(cycle.view, tenant, queue).empty())
@@ -540,11 +554,13 @@ void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view que
                           ? std::nullopt
                           : store::append_at(cycle.view, dead_letter.pid, dead_letter.offset);
 
-  // Without its append row, all that is known of the original message is that it preceded its failure.
+  // The timestamp of the dead letter's original message may no longer be in memory. Then all that is known is
+  // that the message preceded its failure.
   DerivedMessages::Run copy{.after = after, .oldest = 0, .newest = dead_letter.failed_at};
   if (append) {
     copy.oldest = copy.newest = append->created_at;
-    // The original may itself be a derived message, and the copy then comes from the same older data.
+    // The dead letter's message may itself have been made from older data, such as a timer. The replayed copy
+    // then counts as made from that same data.
     const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
     for (const DerivedMessages::Run& run : derived.runs)
       if (run.after < append->created_at && append->created_at <= run.through)

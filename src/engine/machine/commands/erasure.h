@@ -34,35 +34,36 @@ namespace queen::machine {
 struct EraseCursor {
   static constexpr std::size_t kOriginalFields = 2;
   store::ErasedCounts removed = {};
-  std::optional<std::string> next_timer = std::string();  // nullopt once all timers have been examined
-  // The next transactional id to examine, or nullopt once all have been, and its next staged row. Both are
-  // unused before kErasureRow2Version.
+  // The key of the next timer to examine, or nullopt once all have been.
+  std::optional<std::string> next_timer = std::string();
+  // Where the scan of open Kafka transactions resumes: the transactional id, or nullopt once all have been
+  // examined, and the number of its next row. Both are unused before kErasureRow2Version.
   std::optional<std::string> next_transactor = std::string();
   std::uint64_t next_staged = 0;
-  std::uint64_t staged = 0;  // staged records removed so far
+  std::uint64_t staged = 0;  // how many records the erasure has removed from open Kafka transactions so far
 };
 BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer, next_transactor, next_staged, staged))
 
-// One step of removing a partition's timers, staged Kafka records, dead letters, traces and stream state; the
-// broker repeats it until the outcome has a row. The step that finds no more also removes the messages and
-// stores that row. The partition need not exist; if it does, it keeps its offsets. Codes: not_found (nothing
-// is known of the queue), conflict (see `whole_partition`), overloaded (kRunningMax), retry (`before` is
-// later than the log's time).
+// One step of erasing a partition's timers, uncommitted Kafka records, dead letters, traces and stream state;
+// the broker repeats it until the outcome has a receipt in `row`. The step that finds no more also removes
+// the messages and stores that receipt. The partition need not exist; if it does, it keeps its offsets.
+// Codes: not_found (nothing is known of the queue), conflict (see `whole_partition`), overloaded
+// (kRunningMax), retry (`before` is later than the log's time).
 struct EraseCommand {
   static constexpr std::size_t kCommandId = 41, kOriginalFields = 5;
   using Outcome = struct EraseOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
-  static constexpr std::size_t kRunningMax = 10'000;  // of a tenant
+  static constexpr std::size_t kRunningMax = 10'000;  // the most erasures that a tenant may have running
   std::string queue, partition;
-  // If set, the command repeats the erasure that had this ErasureRow::before, unless the store has the
-  // receipt of that erasure or of a later one. Later messages stay, from the first one that is not derived
-  // from erased data (see DerivedMessages).
+  // Set to repeat an erasure after a restore: the original erasure's cutoff time (ErasureRow::before). The
+  // command does nothing if the store has the receipt of that erasure or of a later one. Messages after the
+  // cutoff stay, from the first one that was not made from erased data (see DerivedMessages).
   std::optional<std::int64_t> before = {};
   EraseCursor cursor = {};
-  ColdData cold = {};  // results of earlier cold reads
-  // Must be set for a new erasure in a numbered Kafka topic, where a partition has the records of many
-  // entities.
+  ColdData cold = {};  // data that the broker has read from disk because an earlier outcome asked for it
+  // Confirms that the whole partition is to be erased. A new erasure needs it in a Kafka topic with numbered
+  // partitions, where one partition has the records of many keys.
   bool whole_partition = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
@@ -76,7 +77,8 @@ struct EraseOutcome {
   static constexpr std::size_t kOutcomeId = 36;
   EraseCursor cursor;
   std::optional<store::ErasureRow> row = {};
-  std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
+  // Data to read from disk before resubmitting; if any, nothing changed.
+  std::vector<ColdRead> cold_reads = {};
 };
 BOOST_DESCRIBE_STRUCT(EraseOutcome, (), (cursor, row, cold_reads))
 
@@ -85,16 +87,19 @@ inline bool EraseCommand::advance(const Outcome& last) {
   return !last.row;
 }
 
-// Records the progress of the erasure with this `before`. Progress that is already recorded is ignored, and
-// so is that of an erasure which a later one has replaced.
+// Records how far an erasure has got in the nodes' files and in the lake. `before`, the erasure's cutoff
+// time, identifies it. Progress that is already recorded is ignored, and so is that of an erasure which a
+// later one has replaced.
 struct ErasureProgressCommand {
   static constexpr std::size_t kCommandId = 42;
   using Outcome = Nothing;
-  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;  // it replaces one row
+  // No memory limit refuses the command, because it only replaces one row.
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue, partition;
   std::int64_t before = 0;
   store::LakeErasure lake = {};
-  std::uint64_t purged_through = 0;  // the entry through which every member has purged its files
+  // Every replica has purged the data of the erasures up to this log index from its files.
+  std::uint64_t purged_through = 0;
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return 4 * kCommandBytes; }
@@ -107,15 +112,17 @@ using ErasureFamily = Family<EraseCommand, ErasureProgressCommand>;
 namespace detail {
 RequestResult<EraseOutcome> plan(Cycle&, const Command&, const EraseCommand&);
 Nothing plan(Cycle&, const Command&, const ErasureProgressCommand&);
-// Returns the time of the partition's last message, or 0. Before derived messages are appended, this gives
-// their DerivedMessages::Run::after.
+// Returns the timestamp of the partition's last message, or 0. Called before an append, it gives the `after`
+// to pass to note_derived().
 std::int64_t last_message_time(const View& view, std::string_view tenant, std::string_view queue,
                                std::string_view partition);
-// Notes that the broker has derived messages from stored data, if that data may have been erased before a
-// restore. Call it after appending the messages; it raises `run.through` to the time of the last.
+// Records that the broker has made messages from stored data, such as timers, which a restore may have
+// brought back after its erasure. The repeated erasure can then remove them too. Call it after appending the
+// messages; it raises `run.through` to the timestamp of the last.
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run);
-// Like note_derived(), for a dead letter that was replayed into its own partition.
+// Records that a dead letter was replayed into its own partition, so that an erasure repeated after a restore
+// can remove the new message too. `after` is the partition's last_message_time() before the replay.
 void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue,
                    const store::DeadLetterRow& dead_letter, std::int64_t after);
 }  // namespace detail

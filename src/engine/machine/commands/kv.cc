@@ -12,7 +12,8 @@ namespace queen::machine {
 namespace detail {
 namespace {
 
-// Limits the value bytes that one command reads. They are counted in evaluation order.
+// Limits the value bytes that one KV command reads. Once its operations have read this much, get_many and
+// get_prefix return truncated results.
 constexpr std::size_t kReadBytesMax = 4ULL << 20;
 constexpr std::uint32_t kPageMax = 1000;
 
@@ -28,7 +29,7 @@ KvFound found(std::string_view key, const store::KvRow& row) {
   return {std::string(key), row.value, row.version, row.expires_at, row.updated};
 }
 
-// Evaluates the operations of one command. Writes are buffered until commit().
+// Evaluates the KV operations of one command. Writes are buffered until commit().
 class KvEvaluator {
  public:
   KvEvaluator(Cycle& cycle, std::string_view tenant)
@@ -38,7 +39,8 @@ class KvEvaluator {
     Key& key = key_of(op);
     const bool live = key.row && key.row->live_at(cycle_.now);
     KvOpOutcome out;
-    const bool overwrites = op.kind == KvKind::put && !op.expect;  // such a put reports only the new row
+    // An unconditional put reports only the new row, not the one that it replaces.
+    const bool overwrites = op.kind == KvKind::put && !op.expect;
     if (live && !overwrites) out.row = found(op.key, *key.row);
 
     if (op.kind == KvKind::get) {
@@ -52,7 +54,7 @@ class KvEvaluator {
 
     out.reason = precondition_failure(op, live ? key.row->version : 0);
     if (!out.reason.empty()) {
-      // A failed delete still removes an expired row.
+      // A delete whose precondition fails still removes the key's row if that has expired.
       if (op.kind == KvKind::del && key.row && !live) remove(key);
       return out;
     }
@@ -109,7 +111,7 @@ class KvEvaluator {
     KvOpOutcome out;
     const Bytes ns = store::kKv.prefix(tenant_, op.ns);
     const std::uint32_t limit = std::clamp<std::uint32_t>(op.limit, 1, kPageMax);
-    // The first key above `after` is `after` with a zero byte.
+    // `after` is exclusive, so the scan starts at the smallest key above it: `after` followed by a zero byte.
     const Bytes from = op.after.empty() ? Bytes() : ns + op.after + '\0';
     store::kKv.each(cycle_.view, ns + op.prefix, from,
                     [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
@@ -131,23 +133,26 @@ class KvEvaluator {
   }
 
  private:
-  using Name = std::pair<std::string_view, std::string_view>;  // namespace and key, in the command
+  using Name =
+      std::pair<std::string_view, std::string_view>;  // a KV namespace and key; views into the command
   struct Key {
-    std::optional<store::KvRow> row;  // includes buffered writes
+    std::optional<store::KvRow> row;  // the key's row after the command's writes so far
     Name name;
   };
 
   std::optional<store::KvRow> stored(std::string_view ns, std::string_view key) const {
     return store::kKv.get(cycle_.view, {tenant_, ns, key});
   }
-  // The operations on one key are evaluated consecutively.
+  // Returns the state of the operation's key. Only one key is cached, because the operations on a key are
+  // evaluated consecutively.
   Key& key_of(const KvOp& op) {
     const Name name{op.ns, op.key};
     if (!current_ || current_->name != name) current_ = Key{stored(op.ns, op.key), name};
     return *current_;
   }
 
-  // Returns why the precondition fails, or an empty string if it holds. `version` is 0 without a live row.
+  // Returns why the KV operation's precondition fails, or an empty string if it holds. `version` is the key's
+  // current version, or 0 if the key is missing or expired.
   static std::string precondition_failure(const KvOp& op, std::uint64_t version) {
     std::optional<std::uint64_t> expect = op.expect;
     if (op.kind == KvKind::put_if_absent) expect = 0;
@@ -157,7 +162,8 @@ class KvEvaluator {
     return version == *expect ? "" : "version";
   }
 
-  // An existing row keeps its expiry. A missing or expired row starts from 0 with the operation's TTL.
+  // Adds `op.delta` to the key's number. An existing key keeps its expiry. A missing or expired key starts
+  // from 0 with the operation's TTL.
   void increment(Key& key, const KvOp& op, bool live, KvOpOutcome& out) {
     const auto current = live ? Decimal::parse(key.row->value) : Decimal();
     if (!current) {
@@ -195,7 +201,7 @@ class KvEvaluator {
     written_.emplace_back(key.name, key.row);
   }
   void remove(Key& key) {
-    if (!key.row) return;  // a delete with `expect: 0` of a missing key
+    if (!key.row) return;  // nothing to remove; a delete with `expect: 0` succeeds on a missing key
     key.row.reset();
     written_.emplace_back(key.name, std::nullopt);
   }
@@ -256,7 +262,8 @@ KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
     reads = true;
   }
 
-  // A command that mixes reads and writes takes a log position even if it wrote nothing.
+  // A command that mixes reads and writes emits a no-op if it wrote nothing, so that it still has a position
+  // in the log.
   if (writes && reads && !wrote) cycle.emit(Noop{});
   return out;
 }
@@ -276,7 +283,8 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
 
   for (const Expired& one : expired) {
     const auto row = store::kKv.get(cycle.view, store::Encoded{one.key});
-    if (!row || row->version != one.at.version) continue;  // the key was deleted or overwritten
+    // The key was deleted or overwritten after this expiry was recorded.
+    if (!row || row->version != one.at.version) continue;
     store::KvKey name = store::kKv.fields_of(one.key);
     cycle.emit(KvDelete{std::move(name.tenant), std::move(name.ns), std::move(name.key)});
   }
@@ -287,7 +295,8 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
 
 namespace {
 
-// Returns the limits from which the command is exempt: those from which each of its operations is.
+// Returns which of the disk limit, the memory limit and the tenant's quota do not apply to the command. It is
+// exempt from a limit only if each of its operations that adds data is.
 KvExemption exemption_of(const KvCommand& command) {
   KvExemption common = detail::kPassesEveryLimit;
   for (const KvOp& op : command.ops) {

@@ -11,15 +11,15 @@ BOOST_DESCRIBE_ENUM(KvKind, get, get_many, get_prefix, put, put_if_absent, del, 
 struct KvOp {
   KvKind kind = KvKind::get;
   std::string ns, key;
-  std::vector<std::string> keys;  // get_many
-  std::string prefix, after;      // get_prefix; `after` exclusive
-  std::uint32_t limit = 100;      // 1..1000
+  std::vector<std::string> keys;  // the keys that get_many reads
+  std::string prefix, after;      // get_prefix reads the keys that start with `prefix` and sort above `after`
+  std::uint32_t limit = 100;      // the most rows that get_prefix returns; 1..1000
   bool keys_only = false;
   std::string value;                        // JSON text, stored verbatim
   std::optional<std::int64_t> ttl_seconds;  // nullopt: never expires
   std::optional<std::uint64_t> expect;
   bool required = false;
-  // incr: JSON number texts; empty = no bound.
+  // The amount that `incr` adds, and the bounds on its result, as JSON numbers. An empty bound is no bound.
   std::string delta, min, max;
 
   bool grows() const { return kind == KvKind::put || kind == KvKind::put_if_absent || kind == KvKind::incr; }
@@ -33,14 +33,15 @@ struct KvCommand {
   static constexpr std::size_t kOriginalFields = 1;
   using Outcome = struct KvOutcome;
   std::vector<KvOp> ops;
-  // Set if the broker itself has made these operations, which add a bounded number of rows. Only then do the
-  // exemptions of their namespaces apply; see machine/model/system_namespaces.h.
+  // Set if the broker itself has made these operations, which add a bounded number of rows. Only then are
+  // writes to system namespaces exempt from the disk and memory limits; see
+  // machine/model/system_namespaces.h.
   bool by_broker = false;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const;
-  // Like grows(), but returns whether the command is refused when the node is short of memory, not of disk.
+  // Returns whether the command is refused when the node is short of memory. grows() says so for disk space.
   bool grows_memory() const;
   ChargedUpTo charged_up_to() const;
 };
@@ -55,11 +56,11 @@ struct KvFound {
 BOOST_DESCRIBE_STRUCT(KvFound, (), (key, value, version, expires_at, updated_at))
 
 struct KvOpOutcome {
-  bool applied = false;              // for writes only
-  std::string reason;                // "exists", "absent", "version", "limit", "type" when not applied
-  std::optional<KvFound> row;        // the row read, written or deleted; the current row if not applied
-  std::vector<KvFound> rows;         // get_many, get_prefix
-  std::vector<std::string> missing;  // get_many
+  bool applied = false;  // whether a write took effect; false for reads
+  std::string reason;    // why a write was not applied: "exists", "absent", "version", "limit" or "type"
+  std::optional<KvFound> row;        // the row read, written or deleted; for a failed write, the current row
+  std::vector<KvFound> rows;         // the rows that get_many or get_prefix found
+  std::vector<std::string> missing;  // the keys that get_many did not find
   bool truncated = false;
   std::optional<std::string> next_after;
 };
@@ -67,14 +68,15 @@ BOOST_DESCRIBE_STRUCT(KvOpOutcome, (), (applied, reason, row, rows, missing, tru
 
 struct KvOutcome {
   static constexpr std::size_t kOutcomeId = 5;
-  std::vector<KvOpOutcome> ops;               // in input order; empty if failed_index is set
-  std::optional<std::uint32_t> failed_index;  // a `required` op failed, so nothing was written
+  std::vector<KvOpOutcome> ops;  // one for each operation, in request order; empty if failed_index is set
+  // The `required` operation that failed; if set, nothing was written.
+  std::optional<std::uint32_t> failed_index;
   std::string failed_reason;
   std::optional<KvFound> failed_row;
 };
 BOOST_DESCRIBE_STRUCT(KvOutcome, (), (ops, failed_index, failed_reason, failed_row))
 
-// Removes expired rows, oldest expiry first.
+// Deletes up to `limit` expired KV keys, oldest expiry first.
 struct KvSweepCommand {
   static constexpr std::size_t kCommandId = 6;
   using Outcome = Nothing;

@@ -28,8 +28,8 @@ void release_undelivered(store::CursorRow& row) {
 
 ReleaseOutcome plan(Cycle& cycle, const Command& command, const ReleaseCommand& release) {
   ReleaseOutcome out;
-  // Lets `update` change the head cursor, and stores the cursor if `update` returns true. Returns false if
-  // the partition is no longer leased under this lease id.
+  // Lets `update` change the group's cursor in the partition, and stores the cursor if `update` returns true.
+  // Returns false if the partition is no longer leased under this lease id.
   const auto change = [&](Pid pid, const auto& update) {
     const store::Queue* queue = tenants_queue_of(cycle.view, command.tenant, pid);
     const store::Group* group = queue != nullptr ? cycle.view.find_group(queue->id, release.group) : nullptr;

@@ -12,23 +12,27 @@ namespace queen::machine::detail {
 namespace {
 
 constexpr std::uint32_t kPartitionsMax = 64;
-// Autopilot picks the batch size that the group can process in this time, within the bounds below.
+// A pop with an automatic batch size gets as many messages as its group can process in this time, between
+// kBatchMin and kBatchMax.
 constexpr double kDrainSeconds = 0.2;
 constexpr double kBatchMin = 100;
 constexpr double kBatchMax = 1000;
-// Autopilot divides a group's maxConcurrency among this many workers.
+// When the planner chooses how many partitions a pop leases, it divides the group's maxConcurrency among this
+// many workers.
 constexpr std::size_t kWorkersExpected = 64;
 constexpr std::int64_t kIndexingRecheckUs = 10'000;
 
-// For a group whose ready set is still being built. The queue may have messages that the set does not show
-// yet, so the pop asks for an early recheck, and does not turn to queues of a lower priority.
+// Ends a pop whose group's index of partitions with messages to deliver is still being built. The queue may
+// have messages that the index does not show yet, so the pop asks for an early recheck, and does not turn to
+// queues of a lower priority.
 void wait_for_index(PopContext& pop) {
   pop.budget.stopped_early = true;
   pop.schedule_recheck(pop.cycle.now + kIndexingRecheckUs);
   pop.out.indexing = pop.out.claims.empty() && data_version(pop.cycle.view) >= kSteppedIndexVersion;
 }
 
-// Visits the group's ready partitions round-robin, starting where the previous pop stopped.
+// Leases from the partitions that have messages for the group, round-robin, starting where the previous pop
+// stopped.
 void collect(PopContext& pop, GroupHint& hint) {
   if (pop.target.paused()) return;
 
@@ -51,8 +55,8 @@ void collect(PopContext& pop, GroupHint& hint) {
   if (partial) wait_for_index(pop);
 }
 
-// Claims the partitions for which cold data was loaded. They go first, because other ready partitions could
-// otherwise fill the batch every time.
+// Leases from the partitions for which the broker has read data from disk at this pop's request. They go
+// first, because other partitions could otherwise fill the batch every time.
 void collect_cold(PopContext& pop, GroupHint& hint) {
   std::vector<Pid> pids;
   const auto add = [&](Pid pid) {
@@ -69,7 +73,8 @@ void collect_cold(PopContext& pop, GroupHint& hint) {
   }
 }
 
-// Returns the number of pops by the same group in this cycle, which share the ready partitions.
+// Returns how many of the commands being planned together are pops of this queue by this group. They share
+// the partitions that have messages.
 std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   if (cycle.pops_by_group.empty()) {
     for (const Command* command : cycle.commands)
@@ -79,7 +84,8 @@ std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   return std::max<std::size_t>(cycle.pops_by_group[{target.tenant, target.name, target.pop.group}], 1);
 }
 
-// Sets the pop's batch size and number of partitions, from the request or by autopilot.
+// Sets the pop's batch size and number of partitions. They come from the request, unless it lets the planner
+// choose them from the group's throughput and the partitions that have messages.
 void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, PopOutcome& out) {
   const PopCommand& command = target.pop;
   out.batch = std::max<std::uint32_t>(command.batch, 1);
@@ -102,20 +108,22 @@ void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, P
   }
 
   std::size_t share = (ready + pops - 1) / pops;
-  // A worker that took all the partitions that its group may hold would leave the others idle.
+  // maxConcurrency limits how many partitions a group leases at once. One worker gets only a share of them,
+  // or the other workers would stay idle.
   const std::int32_t most = target.queue ? target.options().limits_of(command.group).max_concurrency : 0;
   if (most > 0) share = std::min(share, static_cast<std::size_t>(most) / kWorkersExpected);
   out.partitions_max = std::clamp<std::uint32_t>(static_cast<std::uint32_t>(share), 1, kPartitionsMax);
 }
 
 struct LabelledQueue {
-  static constexpr std::int64_t kUnreadable = INT64_MIN;  // as `priority`; see PopCommand::unreadable_queues
+  // The `priority` of a queue that the node has failed to read, so that it is served last.
+  static constexpr std::int64_t kUnreadable = INT64_MIN;
   std::string name;
   std::int64_t priority = 0;
 };
 
-// Returns the tenant's queues that match the labels of the pop, highest priority first. Those of one priority
-// are ordered by name, starting with the one whose turn it is.
+// Returns the tenant's queues that match the pop's namespace and task, highest priority first. Queues of one
+// priority are ordered by name, rotated to start after the one that the previous pop served first.
 std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant, const PopCommand& pop) {
   std::vector<LabelledQueue> queues;
   const auto visit = [&](const store::QueueKey& key, const store::QueueRow& row) {
@@ -137,15 +145,15 @@ std::vector<LabelledQueue> labelled_queues(Cycle& cycle, std::string_view tenant
   return queues;
 }
 
-// Claims from the queues in their order, except those on which the group is not registered.
+// Leases messages from `queues` in order, skipping the queues on which the group is not registered.
 void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& pop,
                       const std::vector<LabelledQueue>& queues, PopOutcome& out) {
   PopBudget budget{.messages = out.batch, .bytes = cycle.bounds.pop_bytes};
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   for (const auto& [name, priority] : queues) {
-    // The cold reads of a pop fail together, so a queue that is known to be unreadable must not add its reads
-    // to those of other queues.
+    // The reads from disk that a pop requests fail together, so a queue that is known to be unreadable must
+    // not add its reads to those of other queues.
     if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
 
     PopTarget target{command.tenant, pop, name};
@@ -158,8 +166,8 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
     collect(context, hint);
     if (out.claims.size() == claims) continue;
 
-    // The rotation advances only to the first queue of each priority that had claims. The later queues got
-    // only what was left of the batch.
+    // For the round-robin among queues of equal priority, remember only the first that delivered messages.
+    // The later queues got only what was left of the batch, so they have not had their turn.
     if (std::exchange(served_priority, priority) != priority)
       cycle.hints.last_queue(command.tenant, pop, priority) = name;
     for (const SharedBytes shared = name; claims < out.claims.size(); ++claims)
@@ -167,16 +175,18 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
   }
 }
 
-// Plans a discovery pop. It claims nothing until the group is registered on every matching queue that can
-// take it; otherwise a group that subscribes to new messages would miss those pushed before a pop reaches the
-// queue. One queue never stops the others: its refusal is returned only if there is nothing else to do.
+// Plans a pop from all queues with a given namespace or task. It leases nothing until the group is registered
+// on every matching queue that can take it; otherwise a group that subscribes to new messages would miss
+// those pushed before a pop reaches the queue. If one queue refuses the registration, that error is returned
+// only if there is nothing else to do.
 PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopOutcome out;
   out.batch = std::max<std::uint32_t>(pop.batch, 1);
   out.partitions_max = std::clamp<std::uint32_t>(pop.partitions_max, 1, kPartitionsMax);
   const std::size_t effects_before = cycle.entry.effects.size();
   const auto queues = labelled_queues(cycle, command.tenant, pop);
-  // If no queue matches, report the conflation setting that registration would store.
+  // If no queue matches, report whether the group would conflate (get only the newest message of a partition)
+  // once it is registered.
   if (queues.empty()) out.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
 
   RegistrationStep step;
@@ -215,7 +225,7 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
   return out;
 }
 
-// Fills in the partition names of the claims. The names share one allocation.
+// Fills in the name of each partition that the pop has leased. The names share one allocation.
 void name_partitions(const View& view, std::vector<PopClaim>& claims) {
   std::size_t bytes = 0;
   for (const PopClaim& claim : claims) bytes += view.partition_name(claim.pid).size();

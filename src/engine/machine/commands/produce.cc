@@ -20,7 +20,8 @@ std::int32_t sequence_after(std::int32_t sequence, std::uint64_t count) {
   return static_cast<std::int32_t>((static_cast<std::uint64_t>(sequence) + count) & INT32_MAX);
 }
 
-// The sequence numbers of one producer of one sender in one Kafka partition; see model/producer_id.h.
+// Checks and records the sequence numbers of a Kafka producer's batch. They are tracked by producer id,
+// partition and sender (the client's credentials); see model/producer_id.h.
 class SequenceCheck {
  public:
   SequenceCheck(Cycle& cycle, const std::string& tenant, const std::string& sender, const ProduceBatch& batch,
@@ -34,7 +35,8 @@ class SequenceCheck {
       row_ = store::kSequences.get(cycle.view, {tenant, batch.producer.id, batch.topic, batch.partition, ""});
   }
 
-  // Returns the outcome of a batch that must not be stored: an error, or the offset of its first copy.
+  // Returns the outcome of a batch that must not be stored: an error or, if the batch is a retry, the offset
+  // at which it was first stored. Returns nullopt if the batch is new and in sequence.
   std::optional<KafkaOutcome> refusal() const {
     if (batch_.sequence < 0 || batch_.producer.epoch < 0)
       return KafkaOutcome{KafkaCode::invalid_record,
@@ -54,14 +56,15 @@ class SequenceCheck {
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
   }
 
-  // Returns how many records the transaction that began at `began_at` has staged for the partition. A row
-  // written in the same entry as that beginning is not counted, because it may belong to the previous
+  // Returns how many records the Kafka transaction that began at `began_at` has staged for the partition. A
+  // count written in the same log entry as that beginning is ignored, because it may belong to the previous
   // transaction.
   std::int64_t staged_since(std::int64_t began_at) const {
     return continues_row() && row_->written_at > began_at ? row_->staged : 0;
   }
 
-  // Emits the row with this batch as its newest. `staged` is the count that staged_since() will return.
+  // Adds this batch to the producer's recent batches in the partition, and emits that sequence row. `staged`
+  // is how many records the open transaction now has for the partition.
   void record(std::int64_t base_offset, std::int64_t staged) && {
     if (!continues_row())
       row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
@@ -77,20 +80,21 @@ class SequenceCheck {
       if (batch_.append_time_ms < 0) times.clear();
     }
 
-    constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;  // so that few batches change the expiry index
+    // Extra lifetime for the producer's sequence row, so that few batches have to update the expiry index.
+    constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;
     if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
       row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;
     cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
   }
 
-  // For a batch that is refused for now and will be sent again. If the producer could continue at any
-  // sequence number, a later batch could overtake this one. This emits a row under which only this batch can
-  // be next.
+  // Call it for a batch that is refused for now and will be sent again. If the producer could continue at any
+  // sequence number, a later batch could overtake this one. So this emits a sequence row that accepts only
+  // this batch next.
   void keep_place() && {
     const bool resumes = resumes_after_restore();
     if (!takes_any_sequence() && !resumes) return;
-    // The row's only batch ends just before the refused one. It begins at -1, so that no real batch is taken
-    // for its repetition.
+    // Record a placeholder batch whose sequence numbers end just before those of the refused batch. They
+    // begin at -1, so that no real batch is taken for a retry of the placeholder.
     store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
     row.batches.push_back({-1, sequence_after(batch_.sequence, INT32_MAX), -1});
     if (resumes) row.written_at = cycle_.now;
@@ -98,7 +102,7 @@ class SequenceCheck {
   }
 
  private:
-  // If the batch repeats one that the row remembers, returns the outcome that its first copy had.
+  // If the batch repeats one of the producer's recent batches, returns the outcome that the original had.
   std::optional<KafkaOutcome> outcome_of_first_copy() const {
     if (!continues_row()) return std::nullopt;
     const auto& times = row_->append_times_ms;
@@ -111,9 +115,9 @@ class SequenceCheck {
     return std::nullopt;
   }
 
-  // Returns whether the batch may have any sequence number. A client goes on counting when its row has
-  // expired or its topic was recreated. But a producer whose id is too recent for its row to have expired
-  // must start at 0, or its second batch could overtake a first one that failed.
+  // Returns whether the batch may have any sequence number. A producer goes on counting after its sequence
+  // row has expired or its topic was recreated. But a producer whose id is too recent for its row to have
+  // expired must start at 0, or its second batch could overtake a first one that failed.
   bool takes_any_sequence() const {
     if (row_) return row_->topic_id != batch_.topic_id;
     return ProducerId{batch_.producer.id}.issued_by_us(cycle_.now) < cycle_.now - kSequenceExpiryUs;
@@ -162,7 +166,8 @@ class ProducePlanner {
     if (batch.transactional) {
       transactor.emplace(cycle_, store::TransactorKey{command_.tenant, body_.transactional_id});
       KafkaOutcome open = transactor->check_open(batch.producer);
-      if (open.code == KafkaCode::producer_fenced) open.code = KafkaCode::invalid_producer_epoch;  // KIP-588
+      // As in Kafka (KIP-588), Produce reports a fenced producer as invalid_producer_epoch.
+      if (open.code == KafkaCode::producer_fenced) open.code = KafkaCode::invalid_producer_epoch;
       if (!open.ok()) return open;
     }
 
@@ -189,7 +194,8 @@ class ProducePlanner {
            topic_->has_partition(batch.partition);
   }
 
-  // Stages or appends a batch that has passed its checks, and records its sequence numbers.
+  // Appends a batch that has passed its checks, or adds it to its open transaction, and records its sequence
+  // numbers.
   KafkaOutcome store_records(const ProduceBatch& batch, std::uint64_t records, CommitCost cost,
                              std::optional<Transactor>& transactor, std::optional<SequenceCheck>& sequence) {
     if (batch.keyed) begin_distinct_key_names();
@@ -197,8 +203,8 @@ class ProducePlanner {
     if (!stored.ok()) return stored;
     stored.append_time_ms = batch.append_time_ms;
 
-    // Staged records have no offset yet. The client gets the one that the commit will assign unless another
-    // writer comes first.
+    // The records of an open transaction have no offset yet. The client gets the offset that the commit will
+    // assign unless another writer comes first.
     std::int64_t staged = 0;
     if (transactor && sequence && tracks_staged(batch)) {
       staged = sequence->staged_since(transactor->began_at());
@@ -211,9 +217,9 @@ class ProducePlanner {
     return stored;
   }
 
-  // Sets kDistinctKeyNamesFlag once the cluster names keys by the newer rule (request/key_names.h). The time
-  // in the flag is after the creation of every partition so far, also in this entry, and partitions created
-  // from now on are not dated before it.
+  // Sets kDistinctKeyNamesFlag once the cluster maps Kafka keys to partition names by the newer rule, under
+  // which no two keys share a name (request/key_names.h). The flag holds a time that separates the two rules:
+  // every existing partition is dated before it, and no new partition will be.
   void begin_distinct_key_names() {
     if (store::kFlags.contains(cycle_.view, kDistinctKeyNamesFlag) || !has_distinct_key_names(cycle_.view))
       return;
@@ -222,7 +228,8 @@ class ProducePlanner {
     cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(begins_at)});
   }
 
-  // Older builds cannot read the rows that count a transaction's records and keep their times.
+  // Returns whether to store the count and the times of the records that a transaction stages. Keyed topics
+  // do not, and builds before kKafkaStorageVersion cannot read such rows.
   bool tracks_staged(const ProduceBatch& batch) const {
     return !batch.keyed && data_version(cycle_.view) >= kKafkaStorageVersion;
   }
@@ -263,17 +270,18 @@ class ProducePlanner {
     return {};
   }
 
-  // Applies maxSize. A batch is accepted unless the backlog is already full, even if it then exceeds maxSize,
-  // because clients choose the size of a batch and not all can split one. The error is NOT_ENOUGH_REPLICAS,
-  // after which Java and librdkafka know that the batch was not stored, and send it again.
+  // Applies the queue's maxSize to a Kafka batch. The batch is accepted unless the backlog is already full,
+  // even if it then exceeds maxSize, because clients choose the size of a batch and not all can split one.
+  // The error is NOT_ENOUGH_REPLICAS, after which Java and librdkafka know that the batch was not stored, and
+  // send it again.
   KafkaOutcome check_room(const ProduceBatch& batch, std::uint64_t records) const {
     const store::QueueId queue = cycle_.view.find_queue(command_.tenant, batch.topic)->id;
     auto backlog = store::bounded_backlog(cycle_.view, queue);
     if (!backlog || !backlog->full()) return {};
 
     const auto& staged = cycle_.view.backlog_counters(queue)->staged;
-    // The producer id selects a transaction only if the batch is transactional; no other id has been
-    // verified.
+    // Open transactions are identified by their producer id. The id of a batch outside a transaction has not
+    // been verified, so it must not select one.
     const std::int64_t transaction = batch.transactional ? batch.producer.id : -1;
     if (const auto own = staged.find(transaction); own != staged.end() && own->second >= backlog->max_size)
       return {
@@ -320,13 +328,13 @@ class ProducePlanner {
   Cycle& cycle_;
   const Command& command_;
   const ProduceCommand& body_;
-  std::optional<Topic> topic_;  // of the last batch
+  std::optional<Topic> topic_;  // the topic of the previous batch, cached for the next
   std::uint64_t writes_ = 0;
   ProduceOutcome out_;
 };
 
-// Stages a group's offsets. It also commits them in a trial cycle, which is discarded, so that an offset that
-// cannot be stored fails now and not at the commit.
+// Adds a consumer group's offsets to an open Kafka transaction. It also plans their commit and discards the
+// result, so that an offset that cannot be stored fails now and not at the commit.
 KafkaOutcome stage_offsets(Cycle& cycle, const Command& command, const ProducerCommand& body,
                            Transactor& transactor) {
   if (KafkaOutcome open = transactor.check_open(body.producer); !open.ok()) return open;

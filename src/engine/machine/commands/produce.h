@@ -37,26 +37,29 @@ namespace queen::machine {
 struct ProduceBatch {
   static constexpr std::size_t kOriginalFields = 8;
   std::string topic;
-  // The topic as it was when the records were assigned to partitions. The batch fails if either has changed.
+  // The topic's id and its kind of partitioning (`keyed`) when the broker assigned the records to partitions.
+  // The batch fails if either has changed.
   Uuid topic_id;
   bool keyed = false;
   std::int32_t partition = 0;
   store::Producer producer = {};
-  std::int32_t sequence = -1;  // of the first record, if there is a producer
+  std::int32_t sequence = -1;  // the first record's sequence number, if the batch has a producer id
   bool transactional = false;
-  // Its records: one batch for a numbered topic, and one or more for each key otherwise. `batch_bytes_max`
-  // also limits their sum, and the whole transaction.
+  // The records. A topic with numbered partitions needs one PushBatch, and a topic with a partition per key
+  // one or more for each key. `batch_bytes_max` also limits their sum, and the whole transaction.
   PushCommand push = {};
-  std::int64_t append_time_ms = -1;  // the timestamp that the broker has given its records, if any
-  // Set if a key was given a new partition by the older naming rule, under which two keys can share one. The
-  // batch must be sent again if has_distinct_key_names() has become true since.
+  // The timestamp that the broker has given the records (LogAppendTime), or -1.
+  std::int64_t append_time_ms = -1;
+  // Set if a record's key was given a new partition by the older rule for naming partitions, under which two
+  // keys can share one. The batch must be sent again if has_distinct_key_names() has become true since.
   bool shares_key_names = false;
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
                       (topic, topic_id, keyed, partition, producer, sequence, transactional, push,
                        append_time_ms, shares_key_names))
 
-// Batches succeed or fail independently, except that the command can be rejected as a push can.
+// Stores the record batches of a Kafka Produce request. Batches succeed or fail independently, but the
+// planner may also reject the whole command, for example at a memory limit.
 struct ProduceCommand {
   static constexpr std::size_t kCommandId = 39, kOriginalFields = 2;
   using Outcome = struct ProduceOutcome;
@@ -66,7 +69,8 @@ struct ProduceCommand {
 
   std::string transactional_id = {};
   std::vector<ProduceBatch> batches = {};
-  // The sender in the keys of the sequence rows (model/producer_id.h). Empty before kSenderSequencesVersion.
+  // Identifies the client's credentials. Sequence numbers are tracked per sender, so that a client cannot
+  // disturb another by using its producer id (model/producer_id.h). Empty before kSenderSequencesVersion.
   std::string sender = {};
 
   void check(CommandRules& rules) const;
@@ -84,32 +88,34 @@ BOOST_DESCRIBE_STRUCT(AppendedCount, (), (queue, messages))
 
 struct ProduceOutcome {
   static constexpr std::size_t kOutcomeId = 34;
-  // In the command's order. A repeated batch gets the offset and the append time of its first copy. The
-  // offset is that of the first record, and -1 in a keyed topic. In a transaction it is a lower bound, from
-  // kKafkaStorageVersion on: the offset that the commit assigns unless another writer comes first.
+  // The result of each record batch, in the command's order. A retried batch gets the offset and the append
+  // time of its original. The offset is that of the first record, and -1 in a topic with a partition per key.
+  // In a transaction it is a lower bound, from kKafkaStorageVersion on: the offset that the commit assigns
+  // unless another writer comes first.
   std::vector<KafkaOutcome> batches = {};
   std::vector<AppendedCount> appended = {};
 };
 BOOST_DESCRIBE_STRUCT(ProduceOutcome, (), (batches, appended))
 
-// One step in the life of a producer.
+// Initialises a Kafka producer, or begins its transaction, adds offsets to it, commits it or aborts it.
 struct ProducerCommand {
   static constexpr std::size_t kCommandId = 40;
   using Outcome = struct ProducerOutcome;
   static constexpr std::int32_t kTimeoutMsMax = 3'600'000;
   enum class Step : std::uint8_t {
-    init,     // issues an id, or raises the epoch of the transactional id and aborts its transaction
+    init,     // issues a producer id, or raises the epoch of the transactional id and aborts its transaction
     begin,    // opens a transaction, unless one is open
-    offsets,  // stages a group's offsets
+    offsets,  // adds a consumer group's offsets to the open transaction
     commit,
     abort,
   };
 
   Step step = Step::init;
-  std::string transactional_id = {};  // only `init` may have none
-  store::Producer producer = {};      // for `init`: the client's earlier id and epoch, if any
-  std::int32_t timeout_ms = 0;        // for `init`
-  std::string group = {};             // for `offsets`
+  std::string transactional_id = {};  // may be empty only for Step::init, for an idempotent producer
+  // The client's producer id and epoch; for Step::init, its earlier ones, if any.
+  store::Producer producer = {};
+  std::int32_t timeout_ms = 0;  // the producer's transaction.timeout.ms; only for Step::init
+  std::string group = {};       // the consumer group whose offsets Step::offsets adds to the transaction
   std::vector<store::StagedRow> offsets = {};
   // The broker sets these. `bytes_max` limits the size of a transaction. `commit_bytes` is the size of the
   // transaction that a commit will append, for admission control.
@@ -121,7 +127,8 @@ struct ProducerCommand {
   // accepted, and must not fail for lack of space. Offsets must not wait for admission, or a rebalance could
   // overtake them.
   bool grows() const { return step == Step::init; }
-  // The records were charged when they were staged, and the end of their transaction frees them.
+  // No memory limit refuses a commit or an abort: the transaction's records were charged to the tenant when
+  // they were produced, and its end frees them.
   ChargedUpTo charged_up_to() const {
     return step == Step::commit || step == Step::abort ? ChargedUpTo::unlimited : ChargedUpTo::limit;
   }
@@ -133,7 +140,7 @@ BOOST_DESCRIBE_STRUCT(ProducerCommand, (),
 struct ProducerOutcome {
   static constexpr std::size_t kOutcomeId = 35;
   KafkaOutcome result = {};
-  store::Producer producer = {};  // of `init`
+  store::Producer producer = {};  // the producer id and epoch that Step::init has issued
   std::vector<AppendedCount> appended = {};
 };
 BOOST_DESCRIBE_STRUCT(ProducerOutcome, (), (result, producer, appended))

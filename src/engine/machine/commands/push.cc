@@ -47,7 +47,7 @@ constexpr std::uint32_t kBuckets = 256;
 
 using ItemStatus = PushItemOutcome::Status;
 
-// What a push needs of a queue. A run of batches for one queue looks it up once.
+// The facts about a queue that a push needs. Consecutive batches for one queue share one lookup.
 struct PushQueue {
   store::QueueId id;  // 0 if the queue does not exist
   std::uint64_t hash = 0;
@@ -66,7 +66,7 @@ PushQueue push_queue(const Cycle& cycle, std::string_view tenant, std::string_vi
           .dedup_window_us = queue->row->dedup_window_seconds * kSecondUs};
 }
 
-// A batch and the rows of its destination.
+// A batch of a push, with the queue and partition that it goes to.
 struct Target {
   const Command& command;
   const PushBatch& batch;
@@ -78,12 +78,13 @@ struct Target {
 
 std::uint16_t bucket_of(std::string_view tenant, std::string_view queue, std::string_view partition) {
   constexpr std::string_view kSeparator = "\x1F";
-  fmt::memory_buffer name;  // valid names fit without an allocation
+  fmt::memory_buffer name;  // a stack buffer, in which valid names fit without an allocation
   for (const std::string_view part : {tenant, kSeparator, queue, kSeparator, partition}) name.append(part);
   return static_cast<std::uint16_t>(xxh3_64(BytesView(name.data(), name.size())) % kBuckets);
 }
 
-// Marks items that duplicate a stored message or an earlier item. Returns the number of items to store.
+// Marks the pushed items that have the transaction id of a stored message or of an earlier item. Returns the
+// number of items to store.
 std::size_t mark_duplicates(Cycle& cycle, const Target& target, PushBatchOutcome& out) {
   const PushBatch& batch = target.batch;
   auto& stored = cycle.push.stored;
@@ -117,7 +118,7 @@ StoredPayload raw_payload(SharedBytes frames) {
   return {.bytes = std::move(frames), .raw_bytes = bytes};
 }
 
-// Gives the append copies of the items that are not duplicates.
+// Copies the id hashes and frames of the batch's items that are not duplicates into `append`.
 void copy_queued_items(const PushBatch& batch, const PushBatchOutcome& out, Append& append) {
   Bytes hashes, frames;
   hashes.reserve(append.count * kHashBytes);
@@ -153,7 +154,8 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
   repack(slices);
 }
 
-// `ordinal` seeds the UUID, here and in partition_uuid(), and must be unique in the command.
+// Creates a queue with default options. `ordinal` seeds the UUID, here and in partition_uuid(), and must be
+// unique in the command.
 void create_queue(Cycle& cycle, const Command& command, std::string_view queue, std::size_t ordinal) {
   const Uuid uuid = derived_uuid(command.request_id, "queue", ordinal);
   cycle.emit(QueueUpsert{command.tenant, std::string(queue), implicit_queue(queue, uuid, cycle.now)});
@@ -226,7 +228,7 @@ void plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max, PushBatchO
     store_items(cycle, target, kept, out);
   }
 
-  // A duplicate within the batch reports the offset just assigned to its original.
+  // An item that duplicates an earlier item of its batch reports the offset just assigned to that item.
   for (PushItemOutcome& item : out.items)
     if (item.first_in_batch) item.offset = out.items[*item.first_in_batch].offset;
   out.pid = target.pid.value_or(Pid{});
@@ -239,7 +241,8 @@ const std::vector<std::optional<std::uint32_t>>& BatchDuplicateFinder::find(Byte
   firsts_.assign(count, std::nullopt);
   if (count < 2) return firsts_;
 
-  // Starting a new round empties the table without clearing it.
+  // A slot of the hash table is occupied only if it has the current `round_`, so incrementing `round_`
+  // empties the table without clearing it.
   const std::size_t want = std::bit_ceil(std::max<std::size_t>(count * 2, 64));
   if (slots_.size() < want || ++round_ == 0) {
     slots_.assign(std::max(want, slots_.size()), Slot{});
@@ -309,7 +312,8 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
   PushQueue queue;
   std::string_view resolved;
   const auto resolve = [&](const PushBatch& batch) -> const PushQueue& {
-    // An earlier batch may have created a queue that was missing.
+    // Reuse the previous lookup only if it found this queue. An earlier batch of the push may have created a
+    // queue that was missing.
     if (!queue.has_row || batch.queue != resolved) queue = push_queue(cycle, command.tenant, batch.queue);
     resolved = batch.queue;
     return queue;
@@ -363,7 +367,7 @@ void PushCommand::check(CommandRules& rules) const {
                       std::ranges::adjacent_find(ends, std::greater_equal{}) == ends.end(),
                   "frame_ends must ascend to the size of the frames");
     rules.require(batch.hashes.size() == batch.items() * kHashBytes, "a batch needs one hash per item");
-    constexpr std::uint64_t kLogRecordBytesMax = 256ULL << 20;  // docs/formats/qlog.md
+    constexpr std::uint64_t kLogRecordBytesMax = 256ULL << 20;  // the size limit in docs/formats/qlog.md
     rules.require(std::min(batch.weight(), batch_bytes_max) <= kLogRecordBytesMax,
                   "a batch does not fit in a log record");
   }

@@ -10,21 +10,23 @@ namespace queen::machine {
 inline constexpr std::size_t kInlineBatchItems = 4;
 
 // The items of one push that go to one partition, in request order. The batches of a command may share
-// buffers. The entry keeps the buffers of `hashes` and `stored` alive, so those buffers must hold little
+// buffers. The log entry keeps the buffers of `hashes` and `stored` alive, so those buffers must hold little
 // else.
 //
-// In a ProduceCommand, which is never forwarded, the items may be one stored Kafka batch. `hashes` then holds
-// the batch form of AppendIds, `frames` and `stored` hold the batch's payload section, and `frame_ends` is
-// empty.
+// In a ProduceCommand, which is never forwarded to another node, the items may be one Kafka record batch that
+// is stored as a whole. `hashes` then holds the batch form of AppendIds, `frames` and `stored` hold the
+// batch's payload section, and `frame_ends` is empty.
 struct PushBatch {
   static constexpr std::size_t kOriginalFields = 7;
   SharedBytes queue, partition;
   SharedBytes hashes;  // 16 bytes per item: xxh3_128 of its transactionId
   SharedBytes frames;  // message frames, concatenated
   SmallVector<std::uint32_t, kInlineBatchItems> frame_ends;  // end of each item's frame in `frames`
-  bool encrypted = false;                        // payloads are encrypted if the queue requires it
-  std::optional<StoredPayload> stored;           // all frames in log form; used if no item is dropped
-  std::optional<store::RecordTimes> times = {};  // for the time index; if unset, searches read the batch
+  bool encrypted = false;  // payloads are encrypted if the queue requires it
+  // All frames, already encoded as the log stores them. Used only if no item is dropped as a duplicate.
+  std::optional<StoredPayload> stored;
+  // The records' timestamps, for the index by time. If unset, a search by time has to read the batch.
+  std::optional<store::RecordTimes> times = {};
   std::size_t items() const { return frame_ends.empty() ? AppendIds{hashes}.count() : frame_ends.size(); }
   // weight() is the size that is compared with PushCommand::batch_bytes_max.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
@@ -38,7 +40,7 @@ BOOST_DESCRIBE_STRUCT(PushBatch, (), (queue, partition, hashes, frames, frame_en
 struct PushCommand {
   static constexpr std::size_t kCommandId = 0;
   using Outcome = struct PushOutcome;
-  std::vector<PushBatch> batches;  // distinct (queue, partition)
+  std::vector<PushBatch> batches;  // at most one for each queue and partition
   // From QUEEN_RAFT_ENTRY_MAX_BYTES. A larger batch fails with too_large.
   std::uint64_t batch_bytes_max = 96ULL << 20;
 
@@ -53,8 +55,8 @@ BOOST_DESCRIBE_STRUCT(PushCommand, (), (batches, batch_bytes_max))
 struct PushWidth {
   std::size_t partitions = 0, queues = 0;
 };
-// A write to a partition updates a row for each group of its queue. This constant limits the sum of those
-// rows over all partitions of one command. A command with a single partition is exempt.
+// A write to a partition updates a row for each consumer group of its queue. This constant limits the sum of
+// those rows over all partitions of one command. A command with a single partition is exempt.
 inline constexpr std::size_t kFanOutMax = 50'000;
 // Returns an error text for the client if `push` exceeds `limit`.
 std::optional<std::string> check_width(const PushCommand& push, PushWidth limit);
@@ -62,8 +64,8 @@ std::optional<std::string> check_width(const PushCommand& push, PushWidth limit)
 struct PushItemOutcome {
   enum class Status : std::uint8_t { queued, duplicate, too_large };
   Status status = Status::queued;
-  std::uint64_t offset = 0;                     // for a duplicate, the offset of the original
-  std::optional<std::uint32_t> first_in_batch;  // the earlier item of this batch that it duplicates
+  std::uint64_t offset = 0;                     // the message's offset; for a duplicate, that of the original
+  std::optional<std::uint32_t> first_in_batch;  // index of an earlier item of the batch with the same id
 };
 BOOST_DESCRIBE_ENUM(PushItemOutcome::Status, queued, duplicate, too_large)
 BOOST_DESCRIBE_STRUCT(PushItemOutcome, (), (status, offset, first_in_batch))
@@ -77,7 +79,7 @@ BOOST_DESCRIBE_STRUCT(PushBatchOutcome, (), (pid, queue_id, items))
 
 struct PushOutcome {
   static constexpr std::size_t kOutcomeId = 1;
-  SmallVector<PushBatchOutcome, 1> batches;  // in the command's order
+  SmallVector<PushBatchOutcome, 1> batches;  // one for each PushBatch, in the command's order
 };
 BOOST_DESCRIBE_STRUCT(PushOutcome, (), (batches))
 

@@ -14,8 +14,8 @@ namespace {
 
 using store::RedriveState;
 
-// One step redrives at most as many dead letters as the rate allows in this time. A step that comes late may
-// make up for at most this much of its delay.
+// One step of a redrive returns at most as many dead letters to their groups as its rate allows in this time.
+// A step that comes late may make up for at most this much of its delay.
 constexpr std::int64_t kRedriveStepUs = 100 * kMsUs;
 
 bool is_running(const RedriveOutcome& redrive) {
@@ -39,12 +39,13 @@ store::RedrivenRow redriven_row(const View& view, const store::DeadLetterHead& h
   return {std::move(row.transaction_id), true, row.message_id, std::move(row.payload), row.failed_at};
 }
 
-// Turns dead letters into redriven messages, and counts them in their cursors. Sets `taken` and `redriven` of
-// the outcome.
+// Turns dead letters into redriven messages, which wait for redelivery to the group that failed them, and
+// counts them in that group's cursors. Sets `taken` and `redriven` of the outcome.
 RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive,
                                      std::span<const Uuid> ids) {
   const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
-  std::map<std::pair<Pid, std::string>, std::uint64_t> added;  // by cursor
+  // New redriven messages, by partition and group.
+  std::map<std::pair<Pid, std::string>, std::uint64_t> added;
   RedriveStepOutcome out;
   for (std::size_t copy_bytes = 0; out.taken < ids.size() && copy_bytes < cycle.bounds.redrive_copy_bytes;) {
     const Uuid& id = ids[out.taken++];
@@ -53,7 +54,7 @@ RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redr
     const auto head = store::kDlq.row_of<store::DeadLetterHead>(*found);
     if (!can_redrive(cycle.view, head)) continue;
 
-    // After a seek, a group can have several dead letters of one message.
+    // Count each message once. After a seek back, a group can have several dead letters of one message.
     if (!store::kRedriven.contains(cycle.view, {head.pid, head.group, head.offset}))
       ++added[{head.pid, std::string(head.group)}];
     RedrivenInsert insert{head.pid, std::string(head.group), head.offset,
@@ -91,8 +92,8 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
   if (others.size() >= RedriveStartCommand::kKeptMax)
     cycle.emit(RedriveSet{std::find_if_not(others.rbegin(), others.rend(), is_running)->key, std::nullopt});
 
-  // The first step comes after `created_at`, so a redriven message that fails again gets a dead letter that
-  // is too new for this redrive.
+  // A redrive takes only dead letters that exist at `created_at`, and its first step comes later. So a
+  // redriven message that fails again is not picked up by the same redrive.
   RedriveOutcome out{{state_with(body.remaining), command.tenant, body.queue, body.id},
                      {.filter = body.filter,
                       .rate = body.rate,
@@ -153,13 +154,13 @@ std::vector<RedriveOutcome> redrives_of(const store::View& view, std::string_vie
 bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_letter) {
   if (dead_letter.offset < 0 || !detail::is_of_current_group(view, dead_letter)) return false;
 
-  // A Kafka consumer group reads only the log, so it would never get the message.
+  // A Kafka consumer group reads only the log, so it would never get a redriven dead letter.
   const store::Partition partition = view.partition(dead_letter.pid).value();
   if (view.find_group(partition.queue, dead_letter.group)->commits_offsets()) return false;
 
   if (dead_letter.in_log || detail::data_version(view) >= kExactRemovalVersion) return true;
-  // Before kExactRemovalVersion a redriven row cannot hold the dead letter's copy, so the log must still have
-  // the message.
+  // Before kExactRemovalVersion, the row of a redriven message cannot hold the dead letter's copy of the
+  // payload, so the log must still have the message.
   return has_record(place_of(*view.queue(partition.queue), partition, dead_letter.offset));
 }
 

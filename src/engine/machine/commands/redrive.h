@@ -7,22 +7,25 @@
 
 namespace queen::machine {
 
-// Creates a redrive of the dead letters that exist now. Deletes the tenant's oldest finished redrive if it
-// has kKeptMax. Codes: not_found (the queue), conflict (kRunningMax).
+// Starts a redrive, a job that returns the dead letters that exist now to the groups that failed them. If the
+// tenant has kKeptMax redrives, the oldest finished one is deleted. Codes: not_found (the queue), conflict
+// (kRunningMax are running).
 struct RedriveStartCommand {
   static constexpr std::size_t kCommandId = 34;
   using Outcome = struct RedriveOutcome;
   // A tenant whose dead letters have used up its memory reserve must still be able to redrive them. The
   // command adds one row, and a tenant has at most kKeptMax of those.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
-  static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;  // per tenant
+  // The most redrives of a tenant that may be running, and that are stored, including finished ones.
+  static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;
   static constexpr std::uint32_t kRateMax = 10'000, kIdsMax = 1'000, kTextBytesMax = 1'024;
 
   std::string queue;
   Uuid id;
   store::RedriveFilter filter;
-  std::uint32_t rate = 1;                    // dead letters per second
-  std::uint64_t remaining = 0, skipped = 0;  // as the caller counted them; see RedriveRow
+  std::uint32_t rate = 1;  // dead letters per second
+  // The caller's counts of the matching dead letters: those to redrive, and those that cannot be redriven.
+  std::uint64_t remaining = 0, skipped = 0;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + filter.ids.size() * sizeof(Uuid); }
@@ -30,7 +33,7 @@ struct RedriveStartCommand {
 };
 BOOST_DESCRIBE_STRUCT(RedriveStartCommand, (), (queue, id, filter, rate, remaining, skipped))
 
-// A redrive as the command leaves it.
+// The stored state of a redrive after the command that started or cancelled it.
 struct RedriveOutcome {
   static constexpr std::size_t kOutcomeId = 31;
   store::RedriveKey key;
@@ -38,21 +41,22 @@ struct RedriveOutcome {
 };
 BOOST_DESCRIBE_STRUCT(RedriveOutcome, (), (key, row))
 
-// Redrives as many of `dead_letters`, from the front, as the rate allows. One that is gone or cannot be
-// redriven is passed over, so a step may be repeated. Codes: not_found (the redrive is not running).
+// Returns as many of `dead_letters`, from the front, to their consumer groups as the redrive's rate allows. A
+// dead letter that is gone or cannot be redriven is passed over, so the command may be repeated. Codes:
+// not_found (the redrive is not running).
 struct RedriveStepCommand {
   static constexpr std::size_t kCommandId = 35;
   using Outcome = struct RedriveStepOutcome;
-  // A step replaces dead letters by redriven rows. It is how a tenant at its memory limit gets rid of dead
-  // letters, so no limit refuses it.
+  // No memory limit refuses the command. It replaces dead letters by rows that await redelivery, which is how
+  // a tenant at its memory limit gets rid of dead letters.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kStep = 100;
 
   std::string queue;
   Uuid id;
-  std::vector<Uuid> dead_letters;  // at most kStep
-  // The other dead letters that match the filter: those left for later steps, and those that cannot be
-  // redriven. The redrive completes when none is left for later.
+  std::vector<Uuid> dead_letters;  // the ids of the dead letters to redrive; at most kStep
+  // The numbers of other dead letters that match the redrive's filter: those left for later steps, and those
+  // that cannot be redriven. The redrive completes when none is left for later.
   std::uint64_t later = 0, skipped = 0;
 
   void check(CommandRules& rules) const {
@@ -65,8 +69,8 @@ BOOST_DESCRIBE_STRUCT(RedriveStepCommand, (), (queue, id, dead_letters, later, s
 
 struct RedriveStepOutcome {
   static constexpr std::size_t kOutcomeId = 32;
-  std::uint32_t taken = 0;   // redriven or passed over
-  std::int64_t wait_us = 0;  // until the rate allows another step
+  std::uint32_t taken = 0;   // how many of the command's dead letters were redriven or passed over
+  std::int64_t wait_us = 0;  // the time until the redrive's rate allows its next step
   std::uint64_t redriven = 0;
 };
 BOOST_DESCRIBE_STRUCT(RedriveStepOutcome, (), (taken, wait_us, redriven))

@@ -68,8 +68,8 @@ class RetentionPlanner {
     return known->second;
   }
 
-  // Returns whether an append with this timestamp ends just before `end`. For cold appends it trusts the
-  // scanner, which read the log's index.
+  // Returns whether an append with this timestamp ends just before `end`. For appends that are no longer
+  // described in memory it trusts the retention scanner, which read the log's index.
   bool ends_append(Pid pid, const store::Partition& partition, std::int64_t end,
                    std::int64_t timestamp) const {
     if (end > partition.last_offset + 1) return false;
@@ -78,8 +78,9 @@ class RetentionPlanner {
     return append && append->end == end - 1 && append->created_at == timestamp;
   }
 
-  // Returns whether `retentionMessages` or `retentionBytes` allows the move: the messages that stay must
-  // still reach one of those limits, and no sink may be waiting for the messages that go.
+  // Returns whether `retentionMessages` or `retentionBytes` allows the proposed start of the partition: the
+  // messages that stay must still reach one of those limits, and no sink may be waiting for the messages that
+  // go.
   bool beyond_limits(const RetentionMove& move, const store::Partition& partition,
                      const store::Queue& queue) {
     const RetentionLimits limits(*queue.row);
@@ -102,12 +103,12 @@ class RetentionPlanner {
     return move.log_timestamp < held_from->second;
   }
 
-  // Returns whether the proposed log_start is still valid.
+  // Returns whether the log_start that the retention scanner has proposed for the partition is still valid.
   bool log_moves(const RetentionMove& move, const store::Partition& partition, const store::Queue& queue) {
     if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
-    // Retention waits while the log cleaner has a pass in progress. Moving the start would end the pass, and
-    // under steady retention no long pass would ever finish.
+    // Retention waits while the log cleaner is compacting the partition. Moving the start would abort the
+    // compaction pass, and under steady retention no long pass would ever finish.
     if (store::kBases.get(cycle_.view, move.pid).value_or(store::BaseRow()).pass.pid.value != 0) return false;
 
     if (beyond_limits(move, partition, queue)) return true;
@@ -119,14 +120,16 @@ class RetentionPlanner {
     return message_due(cutoffs, completion, move.log_start - 1, move.log_timestamp);
   }
 
-  // Returns the timestamp of the first retained message, if the store or the proposal has it.
+  // Returns the timestamp of the message at the proposed log_start, from the store or else from the retention
+  // scanner's proposal, if either has it.
   std::optional<std::int64_t> oldest_live(const RetentionMove& move) const {
     if (const auto append = store::append_at(cycle_.view, move.pid, move.log_start))
       return append->created_at;
     return move.oldest_live_at;
   }
 
-  // Returns the parts of the proposal that the queue's options and the partition's rows still allow.
+  // Returns the parts of the retention scanner's proposal that the queue's options and the partition's rows
+  // still allow.
   StartAdvance still_valid(const RetentionMove& move, const store::Partition& partition,
                            const store::Queue& queue) {
     const Cutoffs cutoffs = cutoffs_for(move, *queue.row);
@@ -150,12 +153,17 @@ class RetentionPlanner {
   Cycle& cycle_;
   const RetentionCommand& command_;
   std::unordered_map<store::QueueId, std::vector<RegisteredGroup>> groups_;
-  std::unordered_map<store::QueueId, std::int64_t> held_from_;  // see LimitsHold
-  std::map<Bytes, std::vector<store::PartitionRow>> removed_;   // by queue
-  std::unordered_set<std::uint64_t> moved_;                     // a partition moves at most once per entry
+  // By queue: the timestamp from which retentionMessages and retentionBytes may remove nothing, because a
+  // sink has yet to commit those messages.
+  std::unordered_map<store::QueueId, std::int64_t> held_from_;
+  std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // the idle partitions deleted so far, by queue
+  // The partitions that this log entry has deleted or whose start it has moved. Retention changes each at
+  // most once per entry.
+  std::unordered_set<std::uint64_t> moved_;
 };
 
-// Plans the eviction of append rows inside the deduplication window, to keep them within their budget.
+// Plans the eviction of append rows, the in-memory copies of transaction ids, that are still inside the
+// deduplication window, to keep them within their memory budget.
 class EvictionPlanner {
  public:
   EvictionPlanner(Cycle& cycle, const EvictRowsCommand& command)
@@ -173,7 +181,8 @@ class EvictionPlanner {
   }
 
  private:
-  // Returns false if the step is full and the partition has more rows to evict.
+  // Evicts the partition's old append rows (its transaction ids) from memory. Returns false if the command
+  // has reached `rows_max` and the partition has more to evict.
   bool evict(Pid pid) {
     const auto partition = cycle_.view.partition(pid);
     if (!partition || partition->rows_start > partition->last_offset || partition->created_at >= before_)
@@ -197,7 +206,8 @@ class EvictionPlanner {
     });
     if (rows_start == partition->rows_start) return finished;
 
-    // The flag tells pushes that ids inside their window may now be missing from the append rows.
+    // The flag tells pushes that a transaction id older than `before_` may now be missing from memory
+    // although it is inside the deduplication window.
     const bool is_first = !std::exchange(evicted_any_, true);
     if (is_first && before_ > evicted_before_us(cycle_.view))
       cycle_.emit(FlagSet{std::string(kEvictedBeforeFlag), store::encode_i64_row(before_)});

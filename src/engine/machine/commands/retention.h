@@ -12,21 +12,26 @@ struct SinkProgress {
 };
 BOOST_DESCRIBE_STRUCT(SinkProgress, (), (sink, end_us))
 
-// A proposal to advance the start of one partition. Its timestamps and sizes describe immutable appends; the
-// planner rechecks everything else.
+// The retention scanner's proposal to advance the start of one partition. Its timestamps and sizes describe
+// immutable appends; the planner rechecks everything else.
 struct RetentionMove {
   Pid pid;
-  // The log_start at the time of the scan. If it has changed since, the proposed log_start is ignored.
+  // The partition's log_start when the retention scanner read it. If it has changed since, the proposed
+  // log_start is ignored.
   std::int64_t log_start_from = 0;
-  // The proposed starts. They are on append boundaries, except that `retentionMessages` may put log_start
-  // inside an append.
+  // The proposed first offsets of the retained messages, of the remembered transaction ids, and of the ids
+  // kept in memory. They are on append boundaries, except that `retentionMessages` may put log_start inside
+  // an append.
   std::int64_t log_start = 0, txns_start = 0, rows_start = 0;
-  // The timestamp of the last message below each proposed start; 0 = not proposed.
+  // The timestamps of the last messages below the proposed log_start, txns_start and rows_start. 0 means that
+  // no change of that offset is proposed.
   std::int64_t log_timestamp = 0, txns_timestamp = 0, rows_timestamp = 0;
-  std::uint64_t retained_bytes = 0;  // uncompressed, of the appends that end in [log_start_from, log_start)
-  std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
-  bool remove = false;                         // delete the idle partition instead
-  // Ignored unless the queue's retention hold names this sink.
+  // The uncompressed size of the appends that end in [log_start_from, log_start), which the partition will no
+  // longer retain.
+  std::uint64_t retained_bytes = 0;
+  std::optional<std::int64_t> oldest_live_at;  // timestamp of the message at the proposed log_start
+  bool remove = false;                         // delete the idle partition instead of moving its start
+  // How far a sink has committed the queue. Ignored unless the queue's retentionSinkHold names that sink.
   std::optional<SinkProgress> sink_progress = {};
 };
 BOOST_DESCRIBE_STRUCT(RetentionMove, (),
@@ -38,12 +43,14 @@ struct RetentionCommand {
   using Outcome = struct RetentionOutcome;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::size_t kMovesMax = 1'024;
-  static constexpr std::uint64_t kMoveBytes = 64;  // what one move adds to an entry
+  static constexpr std::uint64_t kMoveBytes = 64;  // estimated log bytes of one RetentionMove
   std::vector<RetentionMove> moves;
   std::int64_t txn_window_min_us = 0;
-  std::int64_t cleanup_us = 0;         // idle time before an empty partition is deleted; 0 = never
-  bool rows_window = true;             // evict append rows that have left the dedup window
-  std::uint32_t dead_letters_max = 0;  // per move; 0 = retention keeps dead letters
+  std::int64_t cleanup_us = 0;  // idle time before an empty partition is deleted; 0 = never
+  bool rows_window = true;  // evict transaction ids from memory once they have left the deduplication window
+  // The most dead letters of removed messages to delete in each partition. With 0, retention keeps dead
+  // letters.
+  std::uint32_t dead_letters_max = 0;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const { return kCommandBytes + moves.size() * kMoveBytes; }
@@ -58,15 +65,16 @@ struct RetentionOutcome {
 };
 BOOST_DESCRIBE_STRUCT(RetentionOutcome, (), (moved, dropped, removed))
 
-// One step of evicting the append rows created before `before_us`, in every partition.
+// One step of evicting from memory the append rows, which hold transaction ids, created before `before_us`,
+// in every partition.
 struct EvictRowsCommand {
   static constexpr std::size_t kCommandId = 30;
   using Outcome = struct EvictRowsOutcome;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   static constexpr std::uint32_t kRowsMax = 16'384;
   std::int64_t before_us = 0;
-  std::uint32_t rows_max = 0;  // 1..kRowsMax; limits the rows evicted, and also the partitions examined
-  std::uint64_t from_pid = 0;  // from the previous step's outcome
+  std::uint32_t rows_max = 0;  // the most rows to evict, and the most partitions to examine; 1..kRowsMax
+  std::uint64_t from_pid = 0;  // the partition id at which this step begins; from the previous step's outcome
 
   void check(CommandRules& rules) const { rules.within("rows_max", rows_max, 1, kRowsMax); }
   std::uint64_t estimated_bytes() const { return kCommandBytes + rows_max * kDeletionBytes; }
@@ -76,8 +84,9 @@ BOOST_DESCRIBE_STRUCT(EvictRowsCommand, (), (before_us, rows_max, from_pid))
 
 struct EvictRowsOutcome {
   static constexpr std::size_t kOutcomeId = 27;
-  bool held = false;                         // some rows stayed for a delay, window buffer or maxSize
-  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
+  // Some rows were not evicted, because a queue's delay, window buffer or maxSize still needs them.
+  bool held = false;
+  std::optional<std::uint64_t> resume_from;  // the partition id for the next step; nullopt when done
 };
 BOOST_DESCRIBE_STRUCT(EvictRowsOutcome, (), (held, resume_from))
 

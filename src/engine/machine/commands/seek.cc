@@ -46,7 +46,8 @@ std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t c
          std::min(cursor.total_consumed, static_cast<std::uint64_t>(cursor.committed - committed));
 }
 
-// Registers the seek's share group if it is new to the queue. Returns false if the command is rejected.
+// Registers the Kafka share group that the seek names, if it is new to the queue. Returns false if the
+// command is rejected.
 bool register_share_group(Cycle& cycle, const Command& command, const SeekCommand& seek) {
   if (const store::GroupRow* known = group_row(cycle.view, command.tenant, seek.queue, seek.group)) {
     if (known->kind != store::GroupKind::kafka) return true;
@@ -62,8 +63,8 @@ bool register_share_group(Cycle& cycle, const Command& command, const SeekComman
   return register_group(cycle, {command.tenant, seek.queue, seek.group, std::move(row)});
 }
 
-// Returns the cursor's new committed offset if the seek is to a record in the base of a compacted partition,
-// or else nullopt. Only a Kafka consumer group can read there. A seek to a time inside the base fails,
+// Returns the cursor's new committed offset if the seek is to one of the partition's compacted records (its
+// base), or else nullopt. Only a Kafka consumer group can read those. A seek to a time among them fails,
 // because the planner does not know the times of single records.
 RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, const SeekCommand& seek, Pid pid,
                                                         const store::Partition& partition) {
@@ -147,7 +148,7 @@ RequestResult<SeekOutcome> plan(Cycle& cycle, const Command& command, const Seek
 
 SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeCommand& subscribe) {
   SubscribeOutcome out;
-  // Queue mode always starts at the oldest message.
+  // The default consumer group always starts at the oldest message, so its start cannot be changed.
   if (subscribe.group == kQueueMode) return out;
 
   std::vector<std::string> queues;
@@ -169,9 +170,10 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
     row.mode = store::GroupMode::timestamp;
     row.subscription_ts = subscribe.from_us;
     if (row == *registered) continue;
-    row.reg_index = row.reg_effect = 0;  // apply preserves the original values
-    // Applying this effect rebuilds the group's ready set, which can take a whole index_step(). So a step
-    // changes only one queue.
+    // Apply keeps the stored log position of the group's registration, so the effect need not carry it.
+    row.reg_index = row.reg_effect = 0;
+    // Applying the GroupUpsert rebuilds the group's index of partitions with messages to deliver, which can
+    // take all the indexing work that one entry may do (index_step()). So a command changes only one queue.
     if (i + 1 < queues.size()) out.resume_from = queues[i + 1];
     cycle.emit(GroupUpsert{command.tenant, std::move(queues[i]), subscribe.group, std::move(row)});
     break;

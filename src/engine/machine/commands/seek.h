@@ -9,15 +9,18 @@ namespace queen::machine {
 struct SeekCommand {
   static constexpr std::size_t kCommandId = 17;
   using Outcome = struct SeekOutcome;
-  static constexpr StopsAt kStopsAt = StopsAt::end;  // millions of partitions can outlast any deadline
+  // The seek runs to its end, because moving millions of cursors can outlast any deadline.
+  static constexpr StopsAt kStopsAt = StopsAt::end;
   static constexpr std::size_t kOriginalFields = 7;
   std::string queue, group;
-  std::optional<std::string> partition;  // nullopt: all partitions
-  std::optional<std::int64_t> since_us;  // nullopt: seek to the end
-  std::uint64_t from_pid = 0;            // this and pid_end come from the previous step's outcome
+  std::optional<std::string> partition;  // the partition to seek in; nullopt: all partitions
+  std::optional<std::int64_t> since_us;  // seek to the first message from this time on; nullopt: to the end
+  // The partition ids [from_pid, pid_end) remain to be moved. Both come from the previous step's outcome.
+  std::uint64_t from_pid = 0;
   std::uint64_t pid_end = 0;
-  ColdData cold;  // results of this step's earlier cold reads
-  // The next offset to read, in place of `since_us`. Codes: bad_request unless it is retained or the end.
+  ColdData cold;  // data that the broker has read from disk because this step asked for it
+  // If set, the seek is to this offset, which the group reads next, and `since_us` is ignored. Codes:
+  // bad_request, unless the offset is retained or is the partition's end.
   std::optional<std::int64_t> offset = {};
   // Set for a Kafka share group. If the group is new to the queue, it is registered with this subscription,
   // which says where it starts in the other partitions. Codes: conflict, if the name is that of a Kafka
@@ -37,11 +40,12 @@ BOOST_DESCRIBE_STRUCT(SeekCommand, (),
 
 struct SeekOutcome {
   static constexpr std::size_t kOutcomeId = 16;
-  bool found = false;                        // at least one partition matched
-  std::uint32_t partitions = 0;              // number covered by this step
-  std::optional<std::uint64_t> resume_from;  // from_pid of the next step
-  std::uint64_t pid_end = 0;                 // excludes partitions created after the first step
-  std::vector<ColdRead> cold_reads;          // if not empty, nothing moved; read and resubmit
+  bool found = false;                        // the seek has found at least one partition to move a cursor in
+  std::uint32_t partitions = 0;              // how many partitions this step of the seek has covered
+  std::optional<std::uint64_t> resume_from;  // the partition id for the next step; nullopt when done
+  // Partitions from this id on were created after the seek began, and are left alone.
+  std::uint64_t pid_end = 0;
+  std::vector<ColdRead> cold_reads;  // data to read from disk before resubmitting; if any, no cursor moved
 
   void add(const SeekOutcome& earlier) {
     found |= earlier.found;
@@ -56,21 +60,21 @@ inline bool SeekCommand::advance(const Outcome& last) {
   return last.resume_from.has_value();
 }
 
-// Keeps `pid_end`, so that the step covers the same partitions when it is submitted again after its cold
-// reads.
+// Keeps `pid_end`, so that a step of the seek covers the same partitions when it is submitted again with the
+// data that it needed from disk.
 inline void SeekCommand::repeat(const Outcome& last) {
   pid_end = last.pid_end;
 }
 
-// One step of setting a group's subscription start on every queue where it is registered. Examines at most
-// Bounds::subscribe_queues, and changes at most one registration.
+// One step of setting the time from which a group reads partitions in which it has no cursor, on every queue
+// where it is registered. Examines at most Bounds::subscribe_queues queues, and changes at most one.
 struct SubscribeCommand {
   static constexpr std::size_t kCommandId = 18;
   using Outcome = struct SubscribeOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::deadline;
   std::string group;
   std::int64_t from_us = 0;
-  std::string from_queue;  // from the previous step's outcome
+  std::string from_queue;  // the queue at which this step begins; from the previous step's outcome
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
@@ -81,8 +85,8 @@ BOOST_DESCRIBE_STRUCT(SubscribeCommand, (), (group, from_us, from_queue))
 
 struct SubscribeOutcome {
   static constexpr std::size_t kOutcomeId = 17;
-  std::uint32_t rows = 0;                  // registrations that this step updated or found up to date
-  std::optional<std::string> resume_from;  // from_queue of the next step
+  std::uint32_t rows = 0;  // the queues on which this step updated the group or found it up to date
+  std::optional<std::string> resume_from;  // the queue for the next step; nullopt when done
 
   void add(const SubscribeOutcome& earlier) { rows += earlier.rows; }
 };

@@ -20,7 +20,7 @@ struct Query {
   store::StreamsQueryRow row;
 };
 
-// Returns the tenant's query with this name, if any, and the tenant's query count.
+// Returns the tenant's streams query with this name, if any, and the number of queries that the tenant has.
 std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std::string_view tenant,
                                                            std::string_view name) {
   std::optional<Query> found;
@@ -34,7 +34,7 @@ std::pair<std::optional<Query>, std::uint64_t> query_named(const View& view, std
 }
 
 struct StreamsCyclePlanner {
-  Cycle& cycle;  // tentative
+  Cycle& cycle;  // its effects are discarded unless the whole command succeeds
   const Command& command;
   const StreamsCycleCommand& body;
   const store::Queue& queue;
@@ -66,8 +66,8 @@ void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
   constexpr std::string_view kError = "a streams cycle failed";
-  // A streams cycle does not say which message failed, so none can become a dead letter. The retry limit
-  // therefore applies only if the queue holds the partition after the last attempt.
+  // A streams query does not report which message of its batch failed, so none can become a dead letter. The
+  // retry limit therefore applies only if the queue is set to block the partition after the last attempt.
   if (queue.row && holds_exhausted(*queue.row)) {
     const std::int64_t first = std::max(row.committed + 1, row.attempt_offset.value_or(0));
     if (retries_left(*queue.row, row) == 0)
@@ -160,7 +160,7 @@ StreamsRegisterOutcome plan(Cycle& cycle, const Command& command, const StreamsR
 
   store::StreamsQueryRow row{
       body.name, body.source, body.sink, body.config_hash, known ? known->row.created : cycle.now, cycle.now};
-  // Skip the write if only the update time would change.
+  // Do not rewrite the query's row if only its update time would change.
   if (known) row.updated = known->row.updated;
   if (known && row == known->row) return out;
   row.updated = cycle.now;
@@ -213,7 +213,8 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
     result.status = claim_status(cycle.view, cycle.view.partition(pid).value(), cursor, cycle.now);
     if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
       result.status = StreamsClaimOutcome::Status::busy;
-    // A streams claim delivers no message, but its lease counts towards the group's maxConcurrency.
+    // This lease delivers no message, but it counts towards the group's maxConcurrency, so the partition is
+    // reported as busy once that limit is reached.
     if (result.status == StreamsClaimOutcome::Status::claimed &&
         store::allowance_of(cycle.view, *queue, group, cycle.now).partitions == 0)
       result.status = StreamsClaimOutcome::Status::busy;

@@ -15,7 +15,7 @@ struct StreamsRegisterCommand {
   std::string config_hash;
   bool reset = false;
   Uuid query_id;                             // used if the query is created
-  std::optional<std::uint64_t> queries_max;  // per tenant; nullopt: unlimited
+  std::optional<std::uint64_t> queries_max;  // the most queries that the tenant may have; nullopt: unlimited
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const {
@@ -30,8 +30,9 @@ struct StreamsRegisterOutcome {
   static constexpr std::size_t kOutcomeId = 21;
   Uuid query_id;
   bool fresh = false, reset = false;
-  bool mismatch = false;  // config_hash differs and `reset` was not set; nothing changed
-  bool denied = false;    // the tenant has reached queries_max
+  // The query exists with another config_hash, and `reset` was not set; nothing changed.
+  bool mismatch = false;
+  bool denied = false;  // the query was not created, because the tenant already has queries_max
 };
 BOOST_DESCRIBE_STRUCT(StreamsRegisterOutcome, (), (query_id, fresh, reset, mismatch, denied))
 
@@ -41,20 +42,21 @@ struct StreamsStateOp {
 };
 BOOST_DESCRIBE_STRUCT(StreamsStateOp, (), (key, value))
 
-// Atomically updates query state, pushes to sink queues and acks the source partition.
+// Commits one round of a streams query's work: atomically updates the query's state, pushes its output
+// messages and acks the source partition.
 struct StreamsCycleCommand {
   static constexpr std::size_t kCommandId = 23;
   using Outcome = struct StreamsCycleOutcome;
   Uuid query_id;
-  Pid pid;  // the source partition
+  Pid pid;  // the partition whose messages the query has processed
   std::string group{kQueueMode};
-  std::vector<StreamsStateOp> state;  // in order
+  std::vector<StreamsStateOp> state;  // changes to the query's state, applied in order
   PushCommand push;
   struct Ack {
-    std::string lease_id;    // empty: no lease is checked
-    bool completed = true;   // false: the lease ends and the cursor stays
+    std::string lease_id;    // if empty, the ack is not checked against a lease
+    bool completed = true;   // if false, the lease ends and the cursor does not move
     std::int64_t count = 0;  // messages to ack from the start of the batch, if the lease is kept
-    bool failed = false;     // when not completed: redelivery waits for the queue's retryDelay
+    bool failed = false;     // if not `completed`: whether redelivery waits for the queue's retryDelay
   };
   std::optional<Ack> ack;
   bool release_lease = true;
@@ -69,12 +71,12 @@ BOOST_DESCRIBE_STRUCT(StreamsCycleCommand, (), (query_id, pid, group, state, pus
 struct StreamsCycleOutcome {
   static constexpr std::size_t kOutcomeId = 22;
   bool found = false;         // the query and the partition exist and belong to the tenant
-  std::string reason, error;  // empty on success; otherwise nothing changed
-  std::string queue;          // the source queue
+  std::string reason, error;  // why the command was rolled back; empty on success
+  std::string queue;          // the name of the queue that the query reads
   std::uint32_t state_ops = 0;
   PushOutcome push;
   struct Acked {
-    std::int64_t count = 0;  // how far the cursor advanced
+    std::int64_t count = 0;  // by how many messages the cursor advanced
     bool lease_released = false;
   };
   std::optional<Acked> ack;  // nullopt if no ack was requested or the group has no cursor
@@ -82,14 +84,15 @@ struct StreamsCycleOutcome {
 BOOST_DESCRIBE_STRUCT(StreamsCycleOutcome::Acked, (), (count, lease_released))
 BOOST_DESCRIBE_STRUCT(StreamsCycleOutcome, (), (found, reason, error, queue, state_ops, push, ack))
 
-// Leases idle partitions of a query's source queue with an empty batch. The holder can close their windows
-// without racing another runner, because its cycle is rejected once the lease has ended.
+// Leases idle partitions of a streams query's source queue, with no messages. The holder can then close the
+// query's time windows in those partitions without racing another runner of the query, because its
+// StreamsCycleCommand is rejected once the lease has ended.
 struct StreamsClaimCommand {
   static constexpr std::size_t kCommandId = 28;
   using Outcome = struct StreamsClaimOutcome;
   Uuid query_id;
   std::vector<Pid> pids;
-  std::string group;  // empty: `streams.<query name>`
+  std::string group;  // the query's consumer group; if empty, `streams.<query name>`
   Uuid lease_id;
   std::int64_t lease_seconds = 30;
 
@@ -103,18 +106,18 @@ struct StreamsClaimOutcome {
   static constexpr std::size_t kOutcomeId = 25;
   enum class Status : std::uint8_t {
     claimed,
-    busy,     // it has a live lease
-    backlog,  // the group has not consumed all of its messages
-    missing,  // not a partition of the source queue, or an empty one that the group never read
+    busy,     // the partition is leased, paused or blocked, or the group is at its maxConcurrency
+    backlog,  // the group has not consumed all of the partition's messages
+    missing,  // not a partition of the query's source queue, or an empty one that the group never read
   };
   struct Partition {
     Pid pid;
     std::string name;
     Status status = Status::missing;
   };
-  bool found = false;  // the tenant has this query
+  bool found = false;  // the tenant has the streams query that the command names
   std::int64_t now_us = 0, expires_us = 0;
-  std::vector<Partition> partitions;  // in the command's order
+  std::vector<Partition> partitions;  // one for each requested partition, in the command's order
 };
 BOOST_DESCRIBE_STRUCT(StreamsClaimOutcome::Partition, (), (pid, name, status))
 BOOST_DESCRIBE_ENUM(StreamsClaimOutcome::Status, claimed, busy, backlog, missing)

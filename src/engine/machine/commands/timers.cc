@@ -75,7 +75,7 @@ class TimerFirePlanner {
   struct Due {
     const TimerFireCommand::Timer* timer = nullptr;
     store::TimerRow row;
-    std::size_t batch = 0;  // index into push_.batches
+    std::size_t batch = 0;  // the index in push_.batches of the batch with the timer's message
     std::uint32_t item = 0;
   };
 
@@ -119,18 +119,20 @@ class TimerFirePlanner {
     return queue != nullptr && queue->encryption_enabled;
   }
 
-  // Returns false if the queue's maxSize leaves no room for another timer, which then stays as it is.
+  // Counts one more fired timer against the queue's maxSize. Returns false if there is no room for it; the
+  // timer then stays scheduled.
   bool take_room(std::string_view queue) {
     const auto backlog = store::bounded_backlog(cycle_.view, command_.tenant, queue);
     return !backlog || taken_[queue]++ < backlog->room();
   }
 
   // Postpones the timer, and returns true, if its tenant has no memory left and firing would take more than
-  // it frees. Firing deletes the timer's rows, but a new partition is added to the ready set of each group.
-  // The postponement does not count as a failed attempt.
+  // it frees. Firing deletes the timer's rows, but if it creates a partition, each consumer group gets an
+  // index entry for that. The postponement does not count as a failed attempt.
   bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
                         std::size_t groups) {
-    constexpr std::int64_t kTimerRowsBytes = 200;  // at least, without the payload
+    // The least memory that a timer's rows take, without the payload.
+    constexpr std::int64_t kTimerRowsBytes = 200;
     if (!cycle_.budget->reserve_is_spent() ||
         store::pid_of(cycle_.view, command_.tenant, timer.queue, row.partition) ||
         static_cast<std::int64_t>(groups) * store::kReadyEntryBytes <=
@@ -143,7 +145,8 @@ class TimerFirePlanner {
     return true;
   }
 
-  // Copies the selected items of `from` into a new batch and returns their new indexes.
+  // Copies the selected items of `from` into a new batch of `push_`. Returns, for each selected item, its
+  // index in the new batch.
   std::vector<std::uint32_t> copy_selected(const PushBatch& from, const std::vector<bool>& selected) {
     std::vector<std::uint32_t> indexes(selected.size());
     if (std::find(selected.begin(), selected.end(), true) == selected.end()) return indexes;
@@ -151,7 +154,7 @@ class TimerFirePlanner {
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
-    batch.encrypted = true;  // lacks_encryption() has checked each timer
+    batch.encrypted = true;  // skips the push's encryption check; lacks_encryption() has checked each timer
     batch.times = from.times;
 
     std::uint32_t begin = 0;
@@ -178,12 +181,14 @@ class TimerFirePlanner {
       if (push_.batches[due.batch].items() == 1)
         return record_failure(
             due, entry_limit_error("the message", push_.batches[due.batch].weight(), push_.batch_bytes_max));
-      // Another item may be the oversized one. The caller retries with fewer timers.
+      // The batch is too large, but another timer's message may be the cause. Skip this timer; the caller
+      // retries with fewer timers.
       ++out_.skipped;
       return;
     }
     if (item.first_in_batch && !has_window(due)) {
-      // The push merged two timers with the same id, but deduplication is off. Fire this one later.
+      // The push dropped this timer's message because another in its batch has the same transaction id,
+      // although the queue does not deduplicate. Keep the timer, so that it fires later.
       ++out_.skipped;
       return;
     }
@@ -219,7 +224,7 @@ class TimerFirePlanner {
   void move_to_dlq(const Due& due, std::uint32_t attempts, std::string error) {
     store::DeadLetterRow dead_letter;
     const std::size_t ordinal =
-        fire_.push.batches.size() + out_.dead_lettered;  // above the ordinals of the push's batches
+        fire_.push.batches.size() + out_.dead_lettered;  // a UUID seed that no pushed batch has used
     dead_letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
     dead_letter.group = kTimerGroup;
     dead_letter.offset = -1;
@@ -232,8 +237,8 @@ class TimerFirePlanner {
 
     const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
-    // An erasure that is repeated after a restore cannot tell this dead letter from that of a later timer,
-    // and leaves it. This note makes the erasure's receipt report that.
+    // An erasure that is repeated after a restore cannot tell this dead letter from that of a timer scheduled
+    // since, and leaves it. Recording it here makes the erasure's receipt report that erased data may remain.
     note_derived(
         cycle_, command_.tenant, due.timer->queue, due.row.partition,
         {.after = cycle_.now, .oldest = due.row.updated, .newest = cycle_.now, .through = cycle_.now});
@@ -246,8 +251,9 @@ class TimerFirePlanner {
   Cycle& cycle_;
   const Command& command_;
   const TimerFireCommand& fire_;
-  std::vector<DerivedMessages::Run> runs_;          // by batch of `push_`
-  std::map<std::string_view, std::int64_t> taken_;  // timers, by queue that has a maxSize
+  // For each batch of `push_`: when its timers were scheduled, for note_derived().
+  std::vector<DerivedMessages::Run> runs_;
+  std::map<std::string_view, std::int64_t> taken_;  // timers counted against maxSize so far, by queue
   TimerFireOutcome out_;
   std::vector<Due> due_;
   PushCommand push_;
@@ -280,7 +286,8 @@ TimerFireOutcome plan(Cycle& cycle, const Command& command, const TimerFireComma
 }  // namespace detail
 
 void TimersCommand::check(CommandRules& rules) const {
-  constexpr std::size_t kFrameTextBytesMax = 65'535;  // in a message frame (docs/formats/qlog.md)
+  // The longest transaction id or producer name that fits in a message frame (docs/formats/qlog.md).
+  constexpr std::size_t kFrameTextBytesMax = 65'535;
   for (const TimerOp& op : ops) {
     if (op.kind != TimerOp::Kind::schedule) continue;
     rules.require(op.transaction_id.size() <= kFrameTextBytesMax &&

@@ -20,7 +20,8 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   const std::int32_t min = body.mode == TopicCommand::Mode::create ? 1 : topic.partitions + 1;
   const store::Queue* queue = cycle.view.find_queue(tenant, topic.name);
   const std::int64_t groups = queue != nullptr ? cycle.view.counters(queue->id).groups : 0;
-  // Each new partition may be added to the ready set of every group, so many groups allow fewer at once.
+  // Each new partition may need an index entry for every consumer group, so the more groups a topic has, the
+  // fewer partitions one command may add.
   const std::int64_t added_max = std::max<std::int64_t>(std::int64_t{kFanOutMax} / (groups + 1), 1);
   const auto max = std::min<std::int64_t>(kTopicPartitionsMax, min - 1 + added_max);
   if (*body.partitions < min || *body.partitions > max)
@@ -31,8 +32,8 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   return {};
 }
 
-// Sets one config, or restores its default if `value` is empty. A config that stands for a queue option is
-// added to `options` instead.
+// Sets one Kafka topic config, or restores its default if `value` is empty. A config that stands for a queue
+// option is added to `options` instead.
 KafkaOutcome set_config(const View& view, Topic& topic, ConfigureCommand& options, const std::string& name,
                         std::optional<std::string> value) {
   const TopicConfigRule* rule = find_topic_config_rule(name);
@@ -90,8 +91,9 @@ KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& t
   return {};
 }
 
-// Clients create their topics at every start, with whatever configs they prefer. That must not make a queue
-// that was created over HTTP lose messages.
+// Refuses CreateTopics on an existing queue if the configs would compact it or shorten its retention. Clients
+// create their topics at every start, with whatever configs they prefer, and that must not make a queue that
+// was created over HTTP lose messages.
 KafkaOutcome check_keeps_messages(const Topic& topic, const Topic& queue) {
   const auto lowers = [](std::int64_t limit, std::int64_t old) {
     return limit > 0 && (old == 0 || limit < old);
@@ -124,11 +126,12 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,
   store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
   if (topic.retention_seconds > 0 && !row.retention_enabled) {
     row.retention_enabled = true;
-    row.completed_retention_seconds = 0;  // it had no effect while retention was off, and must not gain one
+    // This option had no effect while retention was off, and must not start to remove messages now.
+    row.completed_retention_seconds = 0;
   }
   if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
   row.retention_bytes = topic.retention_bytes;
-  std::ignore = set_options(row, options);  // parse_topic_config() has checked the same ranges
+  std::ignore = set_options(row, options);  // cannot fail: parse_topic_config() has checked the values
   if (old != nullptr) keep_history_times(row, *old, cycle.now);
   if (old == nullptr || *old != row) cycle.emit(QueueUpsert{command.tenant, topic.name, std::move(row)});
 }
@@ -193,7 +196,7 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   if (before < 0 || before > end)
     return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
 
-  // Records below log_start exist only in the base of a topic that was compacted.
+  // Records below log_start exist only in a topic that was compacted, among its compacted records (the base).
   trim_base(cycle, pid, std::min(before, row.log_start));
   if (const auto base = store::kBases.get(cycle.view, pid); base && before <= row.log_start)
     return {.offset = base->start};
@@ -203,7 +206,8 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   ColdRead cold_read;
   const auto removal = measure_removal(cycle, body.cold, pid, start, cold_read);
   const bool more = !removal || removal->end < start;
-  // A follower of an older version cannot read an outcome that asks for more.
+  // Before kExactRemovalVersion, the follower that forwarded the command may be unable to decode an outcome
+  // that asks for another step or for a read from disk.
   const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;
   if (!removal && can_continue) return {.cold_reads = {cold_read}};
   if (removal) advance_start(cycle, pid, {.messages = *removal});

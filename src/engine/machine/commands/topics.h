@@ -38,17 +38,19 @@ BOOST_DESCRIBE_ENUM(KafkaCode, none, offset_out_of_range, unknown_topic_or_parti
                     invalid_txn_state, invalid_producer_id_mapping, invalid_transaction_timeout,
                     invalid_record, producer_fenced)
 
-// If the code is not `none`, nothing was changed. The exception is request_timed_out, after which a part of
-// the command may have been done.
+// The result of a Kafka command. If the code is not `none`, nothing was changed. The exception is
+// request_timed_out, after which a part of the command may have been done.
 struct KafkaOutcome {
   static constexpr std::size_t kOutcomeId = 33;
   static constexpr std::size_t kOriginalFields = 3;
   KafkaCode code = KafkaCode::none;
   std::string error = {};
-  std::int64_t offset = -1;               // its meaning depends on the command
-  bool more = false;                      // the command needs another step
-  std::vector<ColdRead> cold_reads = {};  // if not empty, nothing changed; read and resubmit
-  std::int64_t append_time_ms = -1;       // see ProduceOutcome
+  std::int64_t offset = -1;  // the first offset of a produced batch, or the new start after DeleteRecords
+  bool more = false;         // the command is unfinished and must be submitted again
+  // Data to read from disk before resubmitting; if any, nothing changed.
+  std::vector<ColdRead> cold_reads = {};
+  // The timestamp that the broker gave a produced batch (LogAppendTime), or -1.
+  std::int64_t append_time_ms = -1;
 
   bool ok() const { return code == KafkaCode::none; }
 };
@@ -57,14 +59,17 @@ BOOST_DESCRIBE_STRUCT(KafkaOutcome, (), (code, error, offset, more, cold_reads, 
 struct TopicCommand {
   static constexpr std::size_t kCommandId = 37;
   using Outcome = KafkaOutcome;
-  // `create` also accepts a queue that is not declared as a topic yet, unless the configs would shorten its
-  // retention or turn on compaction. `replace` resets the configs that the command does not name.
+  // What a TopicCommand does to its topic. `create` also accepts a queue that is not declared as a topic yet,
+  // unless the configs would shorten its retention or turn on compaction. `replace` resets the configs that
+  // the command does not name, and `alter` keeps them.
   enum class Mode : std::uint8_t { create, alter, replace };
 
   std::string topic;
   Mode mode = Mode::create;
-  std::optional<std::int32_t> partitions = {};  // 1..kTopicPartitionsMax; it can only be raised
-  std::map<std::string, std::optional<std::string>> configs = {};  // nullopt restores the default
+  // The topic's new number of partitions, 1..kTopicPartitionsMax. It can only be raised.
+  std::optional<std::int32_t> partitions = {};
+  // Kafka topic configs by name. nullopt restores a config's default.
+  std::map<std::string, std::optional<std::string>> configs = {};
   bool validate_only = false;
 
   void check(CommandRules&) const {}
@@ -74,8 +79,8 @@ struct TopicCommand {
 BOOST_DESCRIBE_ENUM(TopicCommand::Mode, create, alter, replace)
 BOOST_DESCRIBE_STRUCT(TopicCommand, (), (topic, mode, partitions, configs, validate_only))
 
-// One step of moving the start of a numbered partition, but not past records that a sink has yet to mirror.
-// The outcome's offset is the new start.
+// One step of Kafka's DeleteRecords: moves the start of a partition forward, but not past records that a sink
+// has yet to write to the lake. The outcome's offset is the new start.
 struct DeleteRecordsCommand {
   static constexpr std::size_t kCommandId = 38;
   using Outcome = KafkaOutcome;
@@ -85,8 +90,8 @@ struct DeleteRecordsCommand {
 
   std::string topic;
   std::int32_t partition = 0;
-  std::int64_t before = -1;  // an offset; -1 = the end
-  ColdData cold = {};        // results of earlier cold reads
+  std::int64_t before = -1;  // delete the records below this offset; -1 = all records
+  ColdData cold = {};  // data that the broker has read from disk because an earlier outcome asked for it
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const { return kCommandBytes; }

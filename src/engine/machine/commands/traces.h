@@ -11,7 +11,7 @@ struct TraceCommand {
   using Outcome = struct TraceOutcome;
   std::optional<Pid> pid;
   std::string transaction_id;
-  store::TraceRow row;  // the planner sets created_at
+  store::TraceRow row;  // the event to store; the planner sets its created_at
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const;
@@ -21,7 +21,7 @@ BOOST_DESCRIBE_STRUCT(TraceCommand, (), (pid, transaction_id, row))
 
 struct TraceOutcome {
   static constexpr std::size_t kOutcomeId = 13;
-  bool stored = false;  // false: the tenant has no such partition
+  bool stored = false;  // false if the event names a partition that the tenant does not have
 };
 BOOST_DESCRIBE_STRUCT(TraceOutcome, (), (stored))
 

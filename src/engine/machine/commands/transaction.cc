@@ -12,12 +12,12 @@ namespace {
 using StepResult = std::optional<Rollback>;
 
 struct Transaction {
-  Cycle& cycle;  // tentative
+  Cycle& cycle;  // its effects are discarded unless the whole transaction succeeds
   const Command& command;
   const TransactionCommand& body;
   TransactionOutcome& out;
 
-  // The steps run in this order, which determines the error that is reported.
+  // The parts of a transaction run in this order, and the error of the first that fails is reported.
   StepResult acks();
   StepResult pushes() { return push_all(cycle, command, body.push, out.push); }
   StepResult positions();
@@ -25,7 +25,8 @@ struct Transaction {
   StepResult timers();
 };
 
-// Resolves possible duplicate acks from the command's cold data, and requests any range that is missing.
+// Ack items whose messages were not found in memory may repeat an earlier ack. Checks them against the data
+// that the broker has read from disk, and requests any range that is missing.
 void look_back(const AckCommand& ack, AckOutcome& out) {
   for (AckOutcome::LookBack& one : out.look_back) {
     if (ack.cold.covers(one.range.pid, one.range.from, one.range.to))

@@ -38,15 +38,15 @@ struct Position {
   // The next offset to read: at least 0, and possibly past the end. nullopt deletes the cursor.
   std::optional<std::int64_t> offset;
   std::string metadata;
-  Subscription subscription;  // used if the group is not registered yet
+  Subscription subscription;  // where the group starts in other partitions, if it is not registered yet
   // Set for the committed offset of a Kafka consumer group. Codes: conflict, if a group of that name pops
   // from the queue.
   bool kafka = false;
 };
 BOOST_DESCRIBE_STRUCT(Position, (), (queue, partition, group, offset, metadata, subscription, kafka))
 
-// Returns the position for an offset that a Kafka consumer group commits. A negative offset deletes the
-// cursor. Partitions without an offset count as unread, for lag and retention.
+// Returns the Position (a cursor to set) for an offset that a Kafka consumer group commits. A negative offset
+// deletes the cursor. Partitions without an offset count as unread, for lag and retention.
 inline Position kafka_position(std::string_view topic, std::int32_t partition, std::string_view group,
                                std::int64_t offset, std::string_view metadata) {
   return {.queue = std::string(topic),
@@ -62,12 +62,14 @@ inline Position kafka_position(std::string_view topic, std::int32_t partition, s
 struct TransactionCommand {
   static constexpr std::size_t kCommandId = 11;
   using Outcome = struct TransactionOutcome;
-  std::vector<AckCommand> acks;  // one per group, in order of first appearance
+  // One for each consumer group, in the order in which the request first names them.
+  std::vector<AckCommand> acks;
   PushCommand push;
   std::vector<Position> positions;
   KvCommand kv;
   TimersCommand timers;
-  std::uint64_t positions_bytes_max = 96ULL << 20;  // QUEEN_RAFT_ENTRY_MAX_BYTES
+  // The most bytes that `positions` may add to the log entry; from QUEEN_RAFT_ENTRY_MAX_BYTES.
+  std::uint64_t positions_bytes_max = 96ULL << 20;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
@@ -78,12 +80,14 @@ BOOST_DESCRIBE_STRUCT(TransactionCommand, (), (acks, push, positions, kv, timers
 struct TransactionOutcome {
   static constexpr std::size_t kOutcomeId = 10;
   std::string reason, error;  // set if the transaction was rolled back
-  // The outcome of each part. After a rollback, only those up to the failed part are set.
+  // The outcomes of the transaction's acks, pushes, KV operations and timers. After a rollback, those after
+  // the part that failed are not set.
   std::vector<AckOutcome> acks;
   PushOutcome push;
   KvOutcome kv;
   TimersOutcome timers;
-  bool undecided = false;  // one of `acks` needs cold reads; read and resubmit
+  // Nothing changed, because one of `acks` needs data from disk; read it and resubmit.
+  bool undecided = false;
 };
 BOOST_DESCRIBE_STRUCT(TransactionOutcome, (), (reason, error, acks, push, kv, timers, undecided))
 

@@ -9,8 +9,9 @@ namespace queen::machine::detail {
 
 class BacklogLimit {
  public:
-  // Records the backlogs of the queues that the command pushes to; construct it before planning the command.
-  // It ignores timers and Kafka's batches, which have rules of their own. `view` must outlive this object.
+  // Records the backlogs of the queues that the command pushes to, for check() to enforce maxSize; construct
+  // it before planning the command. It ignores timers and Kafka's batches, which have rules of their own.
+  // `view` must outlive this object.
   BacklogLimit(const store::View& view, const Command& command);
   // Returns whether any queue that the command pushes to has a maxSize.
   bool applies() const { return !queues_.empty(); }

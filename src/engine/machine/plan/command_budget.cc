@@ -32,17 +32,17 @@ bool is_exempt(const Command& command) {
   return charged_up_to(command) == ChargedUpTo::unlimited;
 }
 
-// Returns whether the effect may use the reserve above the tenant's limit. QueueUpsert and TopicSet may,
-// because a tenant at its limit must be able to turn on retention.
+// Returns whether the effect may take the tenant above its memory limit, by up to half of that limit.
+// QueueUpsert and TopicSet may, because a tenant at its limit must be able to turn on retention.
 bool may_use_reserve(const Effect& effect) {
   return is_one_of<CursorSet, CursorDelete, GroupUpsert, DlqInsert, DlqDelete, QueueUpsert, TopicSet,
                    KvDelete, TimerDelete, StreamsStateDelete, RedriveSet, RedrivenDelete, ErasureSet,
                    CountsAdd, GroupRateSet>(effect);
 }
 
-// Returns whether the command only updates existing cursors, which no limit refuses. A cursor then grows by
-// at most a lease and an error text. A transaction with positions is excluded, because a position can add
-// metadata.
+// Returns whether the command only updates existing cursors, which no memory limit refuses. A cursor then
+// grows by at most a lease and an error text. A transaction that sets cursors explicitly (`positions`) is
+// excluded, because it can add metadata to them.
 bool only_moves_cursors(const Command& command, std::span<const Effect> effects,
                         const store::Overlay::Growth& growth) {
   const auto* transaction = std::get_if<TransactionCommand>(&command.body);
@@ -62,8 +62,9 @@ CommandBudget::CommandBudget(const Command& command, const StepLimits& limits, s
                   (bytes_max_ > 0 && limits.held_bytes ? limits.held_bytes(command.tenant) : 0)) {}
 
 std::optional<RequestError> CommandBudget::reserve_group(std::size_t partitions) {
-  // The total is limited only for a transaction that registers several groups. No other command registers
-  // several on one queue, or could be split into smaller requests by its client.
+  // The total number of partitions that a command's new groups must index is limited only for a transaction
+  // that registers several groups. No other command registers several on one queue, or could be split into
+  // smaller requests by its client.
   const bool splittable = visited_partitions_ > 0 && is_one_of<TransactionCommand>(command_.body);
   visited_partitions_ += partitions;
   if (splittable && visited_partitions_ > kFanOutMax)
@@ -78,8 +79,8 @@ std::optional<RequestError> CommandBudget::reserve_cursors(std::size_t count) {
   return reserve(static_cast<std::int64_t>(count) * store::charged_bytes(store::CursorRow{}));
 }
 
-// Counts each row once and not kCopies times, because the copies of a step's rows are freed while later steps
-// run.
+// Checks that `count` cursors, added over several commands, fit in memory. Each counts once and not kCopies
+// times, because the temporary copies of one command's rows are freed while the later commands run.
 std::optional<RequestError> CommandBudget::check_stepped_cursors(std::int64_t count) const {
   const std::int64_t bytes = count * store::charged_bytes(store::CursorRow{});
   if (auto rejection = check_account(bytes, bytes_max_ + bytes_max_ / 2)) return rejection;
@@ -125,8 +126,9 @@ std::optional<RequestError> CommandBudget::check_account(std::int64_t bytes, std
                   bytes, used_bytes_, bytes_max_)};
 }
 
-// kSmallGrowthBytes does not apply to a command that adds dead letters. Otherwise a failing consumer could
-// turn its whole backlog into rows, a little at a time.
+// Small commands (kSmallGrowthBytes) are not checked against the node's free memory, unless they add dead
+// letters. Without that exception a failing consumer could turn its whole backlog into dead letters in
+// memory, a little at a time.
 std::optional<RequestError> CommandBudget::check_node(std::int64_t bytes, std::int64_t copies) const {
   if (bytes <= (dead_letters_ ? 0 : kSmallGrowthBytes) || bytes <= limits_.free_bytes / copies)
     return std::nullopt;

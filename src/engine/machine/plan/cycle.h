@@ -21,7 +21,7 @@
 
 namespace queen::machine::detail {
 
-// Finds duplicates within one batch. Reuses its buffers to avoid allocation.
+// Finds repeated transaction ids within one pushed batch. Reuses its buffers to avoid allocation.
 class BatchDuplicateFinder {
  public:
   // Returns, for each 16-byte hash, the index of its first earlier occurrence, if any. The result is valid
@@ -45,8 +45,8 @@ struct PushScratch {
   EvictedIdCheck evicted;
 };
 
-// In a tentative cycle, effects may still be discarded (see TentativeCycle), so emit() does not add the ids
-// of an append to the deduplication index.
+// Whether the effects being planned may still be discarded (`tentative`; see TentativeCycle). If so,
+// Cycle::emit() does not add the transaction ids of an append to the deduplication index.
 enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
@@ -63,16 +63,18 @@ struct Cycle {
   // The number of pops among `commands`, by tenant, queue and group. It is computed when first needed.
   std::map<std::array<std::string_view, 3>, std::size_t> pops_by_group;
   CycleMode mode = CycleMode::final;
-  // Set when apply would reject an effect of the current command: the planner then undoes the whole command.
+  // Set when the current command must be rejected, for example because apply would refuse one of its effects.
+  // The planner then undoes the whole command.
   std::optional<RequestError> rejection = {};
   // The earliest creation time that a new partition may get. A sink tells partitions of the same name apart
-  // by time, so this exceeds the timestamps of all mirrored partitions that this entry has removed. If this
-  // entry sets kDistinctKeyNamesFlag, it is also at least the time in that flag.
+  // by time, so this exceeds the timestamps of all partitions that the log entry being planned has deleted
+  // and that a sink mirrors. If that entry sets kDistinctKeyNamesFlag, it is also at least the time in that
+  // flag.
   std::int64_t partition_created_min = 0;
-  CommandBudget* budget = nullptr;   // of the current command
-  std::int64_t node_started_at = 0;  // see StepLimits
+  CommandBudget* budget = nullptr;   // the memory and work limits of the command being planned
+  std::int64_t node_started_at = 0;  // the wall time at which this node started, in µs
 
-  // Runs the effect on the view and adds it to the entry.
+  // Executes the effect on `view`, so that later planning sees its changes, and adds it to the log entry.
   void emit(Effect effect);
   // Rejects the current command if `why` has a value; the first reason is kept. Returns whether the command
   // is rejected, by this call or an earlier one.
@@ -94,7 +96,7 @@ Pid create_partition(Cycle& cycle, const Command& command, std::string_view queu
 // Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
-// The messages of one append. `hashes` are its AppendIds.
+// The messages of one append. `hashes` identifies them, in the encoding that AppendIds reads.
 struct NewMessages {
   std::string_view partition;
   SharedBytes hashes;
@@ -109,8 +111,8 @@ std::int64_t append_unchecked(Cycle& cycle, const Command& command, const store:
 // Returns the error for plaintext that is pushed to an encrypted queue.
 RequestError plaintext_error(std::string_view queue);
 
-// Returns the number of groups of a queue, which is how many ready sets a write to one of its partitions
-// updates.
+// Returns the number of consumer groups of a queue. A write to one of its partitions updates an index for
+// each of them.
 std::size_t fan_out_of(Cycle& cycle, std::string_view tenant, std::string_view queue);
 // Emits the registration of a new group of an existing queue. Returns false, and rejects the command, if the
 // group would exceed a limit.
@@ -135,7 +137,8 @@ void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids);
 // Ends the pause, if there is one, of a group or partition that is about to be deleted.
 void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
 
-// Writes tombstones for the sinks that mirror the queue. All `partitions` must belong to the same queue.
+// Writes tombstones, the KV rows that tell each sink of the queue about deleted partitions. All `partitions`
+// must belong to the same queue.
 void plan_tombstones(Cycle& cycle, std::span<const store::PartitionRow> partitions);
 
 // Returns up to `limit` of the queue's partition ids in [from, end), in ascending order.
@@ -145,7 +148,7 @@ std::vector<Pid> partitions_of(const View& view, std::string_view tenant, std::s
 // Returns why a Kafka consumer group of this name cannot have offsets in the queue.
 std::optional<RequestError> check_kafka_group(const View& view, std::string_view tenant,
                                               std::string_view queue, std::string_view group);
-// Estimates the bytes that a position adds to an entry.
+// Estimates the bytes that setting one cursor adds to a log entry.
 std::uint64_t position_bytes(const Position& position);
 // Sets or deletes a group's cursor. `ordinal` is the position's index in the command. Returns false, emitting
 // nothing, if the queue is missing.

@@ -29,45 +29,50 @@
 
 namespace queen::machine::detail {
 
-// The messages from a partition's log_start up to `end`. It is valid until log_start changes.
+// The messages to remove from a partition: those from its log_start up to `end`. It is valid until log_start
+// changes.
 struct Removal {
-  std::int64_t end = 0;                             // the first offset that stays
-  std::uint64_t bytes = 0;                          // of the appends that end in the range, uncompressed
-  std::optional<std::int64_t> oldest_live_at = {};  // of the message at `end`, unless there is none
+  std::int64_t end = 0;     // the first offset that is not removed
+  std::uint64_t bytes = 0;  // uncompressed size of the appends whose last message is removed
+  std::optional<std::int64_t> oldest_live_at = {};  // timestamp of the message at `end`, if there is one
 };
 
 Removal removal_of_all(const store::Partition& partition);
 
-// Measures the messages before `end`, which is at most last_offset + 1. The result may end earlier (see
-// Bounds::removal_messages), and the command then needs another step. Returns nullopt and sets `cold_read` if
-// it needs the sizes of evicted appends that `known` lacks.
+// Returns the range and size of the partition's messages before `end`, which is at most last_offset + 1. The
+// range may end earlier (see Bounds::removal_messages), and the command then needs another step. Returns
+// nullopt and sets `cold_read` if sizes must be read from disk, because neither memory nor `known` has them.
 std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read);
 
-// Records `removal` for the sinks that have not stored their baseline yet; see tombstones.cc. Call it before
-// the partition's start moves.
+// Records the first offset of `removal` for each sink that has not yet stored where it begins to mirror the
+// partition, so that the sink can count the messages as lost; see tombstones.cc. Call it before the
+// partition's start moves.
 void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal);
 
-// What to remove from the start of a partition. A part that is left out, or is already removed, is ignored.
+// What to remove from the start of a partition. A member that keeps its default, or names what is already
+// removed, is ignored.
 struct StartAdvance {
   Removal messages = {};
   // Forgets the transaction ids below this offset, but never those of retained messages.
   std::int64_t txns_start = 0;
-  // Evicts the append rows below this offset. The rows of forgotten ids are always evicted.
+  // Evicts from memory the append rows, which hold the transaction ids, below this offset. The rows below
+  // `txns_start` are always evicted.
   std::int64_t rows_start = 0;
   std::uint32_t dead_letters_max = 0;  // how many dead letters of removed messages to delete
-  // Set by the log cleaner, which has copied the surviving records of `messages` into the partition's base.
-  // Any other removal of messages drops the base, because all of its records are older.
+  // Set by the log cleaner, which has copied the surviving records of `messages` to the partition's compacted
+  // records (its base). Any other removal of messages drops the base, because all of its records are older.
   bool cleaned = false;
 };
 
-// The partition must exist. Returns false if nothing had to change.
+// Emits the effects that remove messages or transaction ids from the start of a partition, which must exist.
+// Returns false if nothing had to change.
 bool advance_start(Cycle& cycle, Pid pid, const StartAdvance& advance);
 
-// Removes the records of the partition's base that are below `end`, and ends a pass of the log cleaner that
-// is in progress. The blocks of those records stay until the next pass, unless no record is left.
+// Removes the partition's compacted records (its base) below `end`, and aborts a compaction pass that is in
+// progress. The blocks that store those records stay until the next pass, unless no record is left.
 void trim_base(Cycle& cycle, Pid pid, std::int64_t end);
-// Returns the number of records in the partition's base.
+// Returns the number of compacted records that the partition keeps below its log_start.
 std::int64_t base_records(const View& view, Pid pid);
 
 // Returns an offset below which every sink of the queue has committed the partition's messages.

@@ -54,7 +54,8 @@ std::size_t expected_effects(std::span<const Command* const> commands) {
 // planned and applied.
 constexpr PushWidth kAtomicWidthMax{.partitions = 10'000, .queues = 512};
 
-// Returns an error text if the push would write to too many partitions, queues or ready sets.
+// Returns an error text if the push writes to too many partitions or queues, or if its partitions have too
+// many consumer groups in total.
 std::optional<std::string> check_push(Cycle& cycle, const Command& command, const PushCommand& push) {
   if (auto error = check_width(push, kAtomicWidthMax)) return error;
   if (push.batches.size() < 2) return std::nullopt;
@@ -74,13 +75,14 @@ std::optional<std::string> check_push(Cycle& cycle, const Command& command, cons
   return std::nullopt;
 }
 
-// What the entry being planned may still contain.
+// Limits the size and the data version of the effects in the log entry being planned.
 class EntryLimits {
  public:
   EntryLimits(std::size_t bytes_max, std::uint64_t data_version)
       : bytes_max_(bytes_max), bytes_left_(bytes_max), data_version_(data_version) {}
 
-  // Charges a command's effects and recorded outcome, or returns why the entry cannot take them.
+  // Subtracts the size of a command's effects and logged outcome from the room left in the log entry, or
+  // returns why the entry cannot take them.
   std::optional<RequestError> charge(std::span<const Effect> effects, const EntryCommand& command) {
     if (auto rejection = check_version(effects)) return rejection;
     const std::size_t bytes =
@@ -91,7 +93,8 @@ class EntryLimits {
   }
 
  private:
-  // A node that runs an older build would stop at an entry that it cannot decode.
+  // Refuses effects that need a data version above the cluster's. A node that runs an older build would stop
+  // at an entry that it cannot decode.
   std::optional<RequestError> check_version(std::span<const Effect> effects) const {
     if (data_version_ >= kDataVersion) return std::nullopt;
     std::uint32_t needed = 1;
@@ -152,9 +155,9 @@ std::string_view key_fields(store::Keyspace keyspace) {
   }
 }
 
-// Checks an effect that has just been run on the overlay with the result `ran`. An effect that apply would
-// reject must stay out of the log: its entry would stop every node that applies it, and again in every
-// replay. Codes: name_too_long, or internal for a bug in the planner.
+// Checks an effect that the planner has just executed on its own view of the store, with the result `ran`. An
+// effect that apply would reject must stay out of the log: its entry would stop every node that applies it,
+// and again in every replay. Codes: name_too_long, or internal for a bug in the planner.
 std::optional<RequestError> check_effect(const Effect& effect, const Status& ran,
                                          const std::optional<InvalidKey>& invalid_key) {
   if (invalid_key && invalid_key->bytes > 0) return key_too_long(invalid_key->keyspace, invalid_key->bytes);
@@ -164,8 +167,10 @@ std::optional<RequestError> check_effect(const Effect& effect, const Status& ran
                                   kind_of(effect), ran ? "malformed" : ran.error().what)};
 }
 
-// Apply advances the id allocators by counting effects. If the planner had allocated another number of ids,
-// the next entry would stop every node. It is better to stop only this node, before anything is logged.
+// Asserts that the entry has one effect for each partition id and KV version that planning allocated, and
+// that its commands cover all effects. Apply advances those allocators by counting effects, so after a
+// mismatch the next entry would stop every node. It is better to stop only this node, before anything is
+// logged.
 void assert_complete(const Entry& entry, const LogState& after) {
   std::uint64_t partitions = 0, kv_puts = 0;
   for (const Effect& effect : entry.effects) {
@@ -290,16 +295,18 @@ struct Planner::State {
   DedupIndex dedup;
   PopHints hints;
   PushScratch push;
-  std::int64_t last_now_us = 0;    // includes cycles that produced no entry
-  std::uint64_t searched_ids = 0;  // by all commands so far
-  StepLimits left;                 // in the current cycle
-  // The last planned entry and the state after it, until it is applied.
+  std::int64_t last_now_us = 0;    // the timestamp of the last call of plan(), even if it produced no entry
+  std::uint64_t searched_ids = 0;  // transaction ids that the acks of all commands so far have compared
+  StepLimits left;                 // what remains of the limits given to the current call of plan()
+  // The index of the last planned entry and the id allocators and timestamps after it, until it is applied.
   std::optional<std::pair<EntryIndex, LogState>> in_flight;
-  boost::unordered_flat_set<Uuid, UuidHash> request_ids;  // in the current entry
-  // What the entries in flight add to the accounts of their tenants.
+  // The ids of the commands in the entry being planned.
+  boost::unordered_flat_set<Uuid, UuidHash> request_ids;
+  // The bytes of memory that each planned but unapplied entry adds to each tenant's usage.
   std::map<EntryIndex, std::map<std::string, std::int64_t>> growth;
 
-  // Returns the work so far, in rows.
+  // Returns the planner's total work so far: the rows read and written, plus the transaction ids that acks
+  // have searched, converted to rows.
   std::uint64_t work() const {
     constexpr std::uint64_t kIdsPerRow = 32;
     return overlay.operations() + searched_ids / kIdsPerRow;
@@ -347,8 +354,8 @@ struct Planner::State {
     overlay.savepoint();
 
     // A client repeats a push that a full queue has refused. Each attempt would leave stale slots for the
-    // same ids in the deduplication index, which slows their lookups. So if a queue has a maxSize, the mode
-    // is tentative, and the ids are indexed only once the command is accepted.
+    // same ids in the deduplication index, which slows their lookups. So if a queue has a maxSize, the
+    // command is planned in tentative mode, in which its ids are indexed only once it is accepted.
     const BacklogLimit backlog(overlay, command);
     cycle.mode = backlog.applies() ? CycleMode::tentative : CycleMode::final;
     Outcome outcome = plan_body(cycle, command);
@@ -389,7 +396,8 @@ struct Planner::State {
         dedup.appended(append->pid, append->base_offset, append->hashes);
   }
 
-  // Removes the effects of the current command, which begin at `first`, and the rows and ids that they took.
+  // Undoes the current command: removes its effects, which begin at index `first`, rolls back the rows that
+  // they wrote, and returns the ids that they allocated.
   void undo_command(Cycle& cycle, std::size_t first, const LogState& log_before) {
     const bool ids_indexed = cycle.mode == CycleMode::final;
     for (std::vector<Effect>& effects = cycle.entry.effects; effects.size() > first; effects.pop_back())

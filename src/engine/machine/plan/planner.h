@@ -44,44 +44,48 @@ namespace queen::machine {
 
 // What one call of Planner::plan() may use. The defaults limit nothing.
 struct StepLimits {
-  // Once the outcomes of the cycle total this many bytes (see result_bytes()), a further command with a large
-  // outcome fails with memory_pressure.
+  // Once the outcomes of one call of Planner::plan() total this many bytes (see result_bytes()), a further
+  // command with a large outcome fails with memory_pressure.
   std::uint64_t result_bytes_max = UINT64_MAX;
-  // No command is begun after this many rows have been read and written.
+  // The planner begins no further command in this call once it has read and written this many rows.
   std::uint64_t work_max = UINT64_MAX;
-  std::size_t groups_max = SIZE_MAX;  // per queue; registering another fails with too_many_groups
-  // The memory that the node has left, and the limit of a tenant's account, or 0 if it has none. See
-  // machine/plan/command_budget.h.
+  // The most consumer groups of a queue; registering another fails with too_many_groups.
+  std::size_t groups_max = SIZE_MAX;
+  // `free_bytes` is the memory that the node has left. `tenant_bytes_max` returns a tenant's memory limit, or
+  // 0 if it has none. See machine/plan/command_budget.h.
   std::int64_t free_bytes = INT64_MAX;
   std::function<std::int64_t(std::string_view tenant)> tenant_bytes_max = nullptr;
   // The memory that this node holds for a tenant besides its rows. It counts towards the tenant's limit.
   std::function<std::int64_t(std::string_view tenant)> held_bytes = nullptr;
-  // The wall time at which this node started. Data that is older may have come from a disk snapshot; see
-  // DerivedMessages in machine/model/erasures.h.
+  // The wall time at which this node started. Older data may have come back from a disk snapshot after it was
+  // erased; see DerivedMessages in machine/model/erasures.h.
   std::int64_t node_started_at_us = 0;
 };
 
 struct PlannedCycle {
   std::optional<Entry> entry;  // nullopt if no command had an effect
-  // In command order. If there are fewer outcomes than commands, the cycle reached StepLimits::work_max, and
-  // the remaining commands were not planned.
+  // The outcome of each command, in order. If there are fewer outcomes than commands, planning reached
+  // StepLimits::work_max, and the remaining commands were not planned.
   std::vector<Outcome> outcomes;
   std::vector<std::uint64_t> work;  // for each outcome, the rows that its command read and wrote
 };
 
-// Executes one effect deterministically. Errors: corrupt, if the effect contradicts the rows.
+// Executes one effect (a change that a log entry describes) on the rows of `view`, deterministically. Errors:
+// corrupt, if the effect contradicts the rows.
 Status run_effect(store::View& view, const Effect& effect, EntryIndex index, std::uint32_t ordinal,
                   std::int64_t now_us);
 
-// One instance per leader. Not thread-safe. plan() takes the store's read lock.
+// Turns commands into log entries and outcomes. One instance per leader. Not thread-safe. plan() takes the
+// store's read lock.
 class Planner {
  public:
-  // Leaves room for framing within the 256 MiB of a log record.
+  // The default limit on the encoded effects of one entry. It leaves room for framing within the 256 MiB of a
+  // log record.
   static constexpr std::size_t kEffectBytesMax = 192U << 20;
 
-  // `effect_bytes_max` bounds one entry's encoded effects and recorded outcomes, without message payloads.
-  // `bounds` and `filter` outlive the planner. Without a filter, every id that may have been evicted needs a
-  // lookup.
+  // `effect_bytes_max` bounds one log entry's encoded effects and logged outcomes, without message payloads.
+  // `bounds` and `filter` must outlive the planner. Without a filter, deduplication looks up on disk every
+  // transaction id that may have been evicted from memory.
   explicit Planner(const store::Store& store, const Bounds& bounds = kDefaultBounds,
                    std::size_t effect_bytes_max = kEffectBytesMax, const EvictedIdFilter* filter = nullptr);
   ~Planner();
@@ -99,7 +103,8 @@ class Planner {
   PlannedCycle plan(std::span<const Command* const> commands, EntryIndex index, std::int64_t wall_us,
                     const StepLimits& limits = {});
 
-  // Drops the overlay rows of entries up to `index`, which must have been applied.
+  // Reports that the entries up to `index` have been applied. The planner drops its own copies of the rows
+  // that they changed, because the store now has them.
   void applied(EntryIndex index);
   // Discards everything planned but not applied. Call it when a proposed entry is lost.
   void reset();

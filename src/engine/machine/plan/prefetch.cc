@@ -15,14 +15,16 @@ struct Prefetcher {
   const store::Store& store;
   const Cycle& cycle;
 
-  // Looks up every partition in the queue of the first batch, because most pushes have only one queue.
+  // Prefetches the partitions of a push. All are assumed to be in the queue of the first batch, because most
+  // pushes have only one queue.
   void operator()(const PushCommand& push) const {
     if (push.batches.size() < 2) return;
     const store::Queue* queue = store.find_queue(tenant, push.batches.front().queue);
     if (queue == nullptr) return;
 
     const auto batches = std::span(push.batches).first(std::min(push.batches.size(), kPrefetchedMax));
-    prefetch_bytes(batches.data(), batches.size_bytes());  // another core has written them
+    // Another core has written the batches, so they are not in this core's cache.
+    prefetch_bytes(batches.data(), batches.size_bytes());
     SmallVector<std::string_view, kPrefetchedMax> names;
     for (const PushBatch& batch : batches) {
       __builtin_prefetch(batch.partition.data());

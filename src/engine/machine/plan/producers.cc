@@ -18,7 +18,8 @@ using store::TransactorState;
 constexpr std::string_view kLastProducerIdFlag = "last_producer_id",
                            kFirstRestoredIdFlag = "first_restored_producer_id";
 
-// All other clients wait while a commit is planned and applied, and each topic costs a sync.
+// The most appends and offsets, topics and consumer groups in one Kafka transaction. All other clients wait
+// while its commit is planned and applied, and each topic costs a sync.
 constexpr std::uint64_t kCommitWritesMax = 100'000, kCommitTopicsMax = 512, kCommitGroupsMax = 64;
 
 void add_distinct(auto& values, const auto& value) {
@@ -65,12 +66,13 @@ store::Producer new_producer(Cycle& cycle) {
 
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at) {
   const std::int64_t restored_at = number_flag(cycle.view, kRestoredAtFlag);
-  // Before kKafkaStorageVersion, sequence rows do not record when they were written.
+  // No batch was lost if the producer has written to the partition since the restore. Before
+  // kKafkaStorageVersion that time is not recorded, and no loss is assumed.
   if (written_at >= restored_at || data_version(cycle.view) < kKafkaStorageVersion) return false;
 
-  // The broker whose backup was restored may go on issuing ids until it is stopped. So an id is known to come
-  // from the restored broker, and to have lost nothing, only if it is at least the first id that this broker
-  // issued.
+  // The original broker, from which the backup was taken, may go on issuing producer ids until it is stopped.
+  // So a producer is known to have begun on the restored broker, and to have lost nothing, only if its id is
+  // at least the first that the restored broker issued.
   if (number_flag(cycle.view, kLastProducerIdFlag) < restored_at) return true;
   const std::int64_t first_own_id = std::max(restored_at, number_flag(cycle.view, kFirstRestoredIdFlag));
   return ProducerId{producer_id}.issued_from_us(cycle.now) < first_own_id;
@@ -168,12 +170,13 @@ KafkaOutcome Transactor::stage(const std::string& group, std::span<store::Staged
               std::move(*error)};
   }
 
-  // The commit will copy all of the transaction at once, and cannot be refused.
+  // Check now that the node has memory for the whole transaction, because the commit will copy all of it at
+  // once and cannot be refused.
   cycle_.reject(cycle_.budget->check_node(static_cast<std::int64_t>(totals.bytes)));
   if (rows.empty()) return {};
 
   // The transaction may have begun before a restore. An erasure that is repeated after the restore would then
-  // remove all of its staged records; this note keeps it from removing these newer ones.
+  // remove all of its uncommitted records; recording these newer ones with note_derived() prevents that.
   for (const store::StagedRow& row : rows)
     for (const store::StagedAppend& append : row.appends)
       note_derived(
@@ -203,7 +206,7 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
   for (const Bytes& key : staged_keys_of(cycle_.view, key_.tenant, *row_)) {
     store::StagedRow staged = store::kStaged.get(cycle_.view, store::Encoded{key}).value();
     const store::Queue* queue = cycle_.view.find_queue(key_.tenant, staged.topic);
-    // As in Kafka, the records of a deleted topic go with it.
+    // As in Kafka, a commit drops the transaction's records for a topic that has been deleted since.
     if (queue == nullptr || !queue->row || queue->row->uuid != staged.topic_id) continue;
 
     for (store::StagedAppend& append : staged.appends) {

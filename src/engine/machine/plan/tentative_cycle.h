@@ -36,8 +36,8 @@ class TentativeCycle {
 
   Cycle& cycle() { return cycle_; }
 
-  // Emits the effects into the parent. Call at most once. The effects are executed again because some rows
-  // record an effect's position in the entry.
+  // Moves the tentatively planned effects into the parent's log entry. Call at most once. The effects are
+  // executed again because some rows record an effect's position in the entry.
   void commit() {
     INVARIANT(parent_.entry.effects.size() == parent_effects_, "the parent had {} effects, and now has {}",
               parent_effects_, parent_.entry.effects.size());

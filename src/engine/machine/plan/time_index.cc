@@ -7,9 +7,9 @@
 namespace queen::machine::detail {
 namespace {
 
-// Records without a timestamp need no range in the index. A short run of them is nevertheless included in a
-// range, with this assumed size per record. Otherwise two writers that alternate, one with timestamps and one
-// without, would add a row for each append.
+// Records without a timestamp need no offset range in the index by time. A few consecutive ones are
+// nevertheless included in a range, with this assumed size per record. Otherwise two writers that alternate,
+// one with timestamps and one without, would add a row for each append.
 constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
 
 std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
@@ -42,8 +42,9 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
                          append.payload_bytes};
   if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
 
-  // The new range absorbs the previous one until that has reached its size. Only a numbered topic gets a
-  // first range.
+  // The append's offset range absorbs the previous range of the index until that has
+  // Bounds::time_range_bytes. A partition's first range is created only in a Kafka topic with numbered
+  // partitions.
   if (const auto last = last_range_below(cycle.view, append.pid, base)) {
     const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
     if (untimed > 0 && untimed < cycle.bounds.time_range_bytes)
@@ -59,7 +60,7 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   if (!partition_number(cycle.view.partition_name(pid))) return;
   const store::Partition partition = cycle.view.partition(pid).value();
 
-  std::vector<store::TimeRange> passed;  // newest first
+  std::vector<store::TimeRange> passed;  // the index's ranges below the partition's start, newest first
   std::uint64_t bytes = 0;
   store::each_time_range(cycle.view, pid, partition.log_start, [&](const store::TimeRange& range) {
     if (range.end > partition.log_start) return true;
@@ -83,8 +84,9 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   }
 }
 
-// One range is kept, because offsets without a range are taken for records without a timestamp, and
-// readBeyondRetention may later make the removed records readable again.
+// The removed offsets keep one range in the index by time, with an unknown time. Offsets without a range are
+// taken for records without a timestamp, and readBeyondRetention may later make the removed records readable
+// again.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
   const auto last = last_range_below(cycle.view, pid, end);
   if (!last) return;

@@ -5,13 +5,16 @@
 
 namespace queen::machine::detail {
 
-// Adds an append to the index. Call it for every append, before emitting the append. `name` and `before` are
-// the name and the current row of its partition. `times` is empty if the record times are not known.
+// Adds an append to the index from timestamps to offsets. Call it for every append, before emitting the
+// append. `name` and `before` are the name and the current row of its partition. `times` is empty if the
+// record times are not known.
 void index_times(Cycle& cycle, const Append& append, std::string_view name, const store::Partition& before,
                  const std::optional<store::RecordTimes>& times);
-// Merges the ranges that now lie below the partition's start, which has just advanced from `old_start`.
+// Merges the offset ranges of the index by time that now lie below the partition's start, which has just
+// advanced from `old_start`.
 void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start);
-// Replaces the ranges that cover any offset below `end` by a single range whose time is unknown.
+// In the index by time, replaces the ranges that cover any offset below `end` by a single range whose time is
+// unknown.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end);
 
 }  // namespace queen::machine::detail

@@ -20,7 +20,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// A sink deletes the tombstones that it has processed. They also expire, in case the sink never returns.
+// A sink deletes the tombstones (KV rows about deleted partitions) that it has processed. They also expire,
+// in case the sink never returns.
 constexpr std::int64_t kTombstoneLifetimeUs = kSecondUs * 86'400 * 30;
 
 void put_sink_row(Cycle& cycle, const std::string& tenant, std::string key, std::string value,
@@ -41,7 +42,8 @@ bool has_baseline(const View& view, const store::Queue& queue, std::string_view 
   return has("committed") || has("baseline");
 }
 
-// Returns the time from which the sink must mirror every message of a new partition of the queue.
+// Returns the time just after the sink registered for the queue. The sink must mirror every message of a
+// partition created from then on.
 std::int64_t registered_since_us(const View& view, const store::Queue& queue, const std::string& sink) {
   std::int64_t since_us = INT64_MAX;
   for (const std::string& prefix : {std::string(kMirrorAllPrefix), mirror_prefix(queue.name)})
@@ -89,14 +91,14 @@ void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal) {
     const std::int64_t since_us = start_us ? *start_us : registered_since_us(cycle.view, queue, sink);
     if (partition.created_at >= since_us) continue;
 
-    // Only the first removal is recorded. A row that is older than `since_us` is replaced, because it is
-    // about messages that a sink which starts at `latest` skips.
+    // Only the first removal of messages from the partition is recorded for the sink. A record from before
+    // `since_us` is replaced, because it concerns messages that a sink which starts at `latest` skips.
     std::string key = early_removal_key(sink, queue.name, cycle.view.partition_name(pid));
     const auto earlier = sink_row(cycle.view, queue.tenant, key);
     if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;
 
-    // A sink that starts at `latest` loses only the messages from its starting point on. If the append rows
-    // are evicted, that point cannot be found, and all removed messages count as lost.
+    // A sink that starts at `latest` loses only the messages from its starting time on. If their timestamps
+    // are no longer in memory, that offset cannot be found, and all removed messages count as lost.
     std::int64_t first = partition.log_start;
     if (start_us) {
       if (removal.oldest_live_at && *removal.oldest_live_at < *start_us) continue;

@@ -38,22 +38,24 @@
 
 namespace queen::machine::detail {
 
-// The items of one command that share a partition and lease.
+// The items of one ack command that share a partition and lease, with the rows that they refer to.
 struct AckTarget {
   const AckCommand& command;
   Pid pid;
-  std::span<const std::size_t> items;   // indexes into the command, in request order
-  bool fenced = false;                  // the items have a lease id
+  std::span<const std::size_t> items;   // indexes into command.items, in request order
+  bool fenced = false;                  // the ack items name a lease id, which must be that of the live lease
   std::optional<store::LeaseId> lease;  // the parsed lease id, unless it is malformed
   store::Partition partition;
   const store::Queue& queue;
   const store::Group& group;  // the group that the command names, or else the lease's holder
-  store::CursorRow cursor;    // a head cursor (redriven.h)
+  // The group's cursor, with `committed` just before the message that is delivered next, even if that is a
+  // redriven one (see redriven.h).
+  store::CursorRow cursor;
 
   const store::QueueRow& options() const { return *queue.row; }
   Place place(std::int64_t offset) const { return place_of(queue, partition, offset); }
   bool only_in_lake(std::int64_t offset) const { return place(offset) == Place::maybe_in_lake; }
-  // Returns a read of the appends in [from, to] whose rows are evicted.
+  // Returns a request to read from disk the appends in [from, to] that are no longer described in memory.
   ColdRead read_evicted(std::int64_t from, std::int64_t to) const {
     return {.kind = ColdRead::Kind::appends,
             .pid = pid,
@@ -63,34 +65,41 @@ struct AckTarget {
   }
 };
 
-// A value for each item of a target. An ack that spans many partitions usually has only a few items in each,
-// and these need no allocation.
+// A value for each ack item of one partition and lease. An ack that spans many partitions usually has only a
+// few items in each, and these need no allocation.
 template <class T>
 using PerItem = SmallVector<T, 8>;
 using ItemOffsets = PerItem<std::optional<std::int64_t>>;
 
-// Returns a read for the cold part of [from, to], or nullopt if no part is cold.
+// Returns a request to read from disk those transaction ids in [from, to] that are still remembered but no
+// longer in memory, or nullopt if there are none.
 std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to);
-// Returns a read for the recently committed messages that finished_before() cannot see because they are cold.
+// Returns a request to read from disk the ids of recently committed messages that are no longer in memory,
+// where finished_before() cannot find a repeated ack.
 std::optional<ColdRead> cold_look_back(const AckTarget& target);
 
-// Returns each item's offset within [from, to], or nullopt if not found. The k-th item with the same id
-// resolves to the k-th message with that id, or to the last one if there are fewer.
+// Returns the offset in [from, to] of each ack item's message, or nullopt if it is not found. The k-th item
+// with the same transaction id gets the k-th message with that id, or the last one if there are fewer.
 ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to);
-// Like resolve_between(), among the unsettled messages of the cursor's lease, however many they are.
+// Returns the offset of each ack item's message among the leased messages that are not acked yet, or nullopt.
+// It searches the whole lease, however large.
 ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target);
-// Like resolve_between(), among the redriven messages that were delivered last.
+// Returns the offset of each ack item's message among the redriven messages (dead letters returned to the
+// group) that were delivered last, or nullopt.
 ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target);
 
-// Returns, for each item, whether the group recently committed a message with its id. Checks only the items
-// at `positions`, and only against the cursor's lease and the append rows in the store.
+// Returns, for each ack item, whether the group recently committed a message with its transaction id. Checks
+// only the items at `positions`, and only against the ids in memory: those in the cursor's lease and in the
+// store.
 std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
                                   const std::vector<std::size_t>& positions);
 
-// Returns whether the item's message becomes a dead letter if the item settles it under a live lease.
+// Returns whether this ack item turns its message into a dead letter, provided that the lease is live and the
+// cursor reaches the message.
 bool makes_dead_letter(const AckTarget& target, const AckItem& item);
 
-// An acked message. If several items resolve to it, the status with the highest precedence wins.
+// An acked message whose offset has been found. If several ack items name it, the strongest status wins: dlq,
+// then failed, retry and completed.
 struct ResolvedAck {
   std::int64_t offset = 0;
   AckStatus status = AckStatus::completed;
@@ -100,11 +109,11 @@ struct ResolvedAck {
 // The result of applying acks to a cursor, computed before any effect is emitted.
 struct Settlement {
   store::CursorRow cursor;
-  std::vector<const ResolvedAck*> dead_lettered;  // sorted by offset
+  std::vector<const ResolvedAck*> dead_lettered;  // the messages that become dead letters, sorted by offset
   bool released = false;
   bool changed = false;
   std::uint32_t failed = 0;   // number of messages acked as `failed`
-  std::uint32_t dropped = 0;  // number of failed messages that were settled without a dead letter
+  std::uint32_t dropped = 0;  // number of failed messages that the cursor passes without a dead letter
 };
 // These compute the result of an ack with and without a live lease. `resolved` must not be empty, and must be
 // sorted by offset, without duplicates, and above the committed offset.

@@ -14,13 +14,15 @@ namespace {
 
 constexpr std::int64_t kDuplicateAckSecondsMin = 900;
 constexpr std::int64_t kDuplicateAckMessages = 65'536, kDuplicateAckLakeMessages = 1'024;
-// How far before the cursor a repeated ack is searched for. The repeated ack of an older message fails.
+// How many messages before the cursor are searched to recognise a repeated ack. The repeated ack of an older
+// message fails.
 constexpr std::int64_t kLookBackMessagesMax = 1 << 20;
-// The hash of a message in a stored batch must be computed, which costs as much as comparing this many
-// hashes.
+// A Kafka record batch stores no id hashes, so a search must compute one for each message. That costs as much
+// as comparing this many stored hashes.
 constexpr std::uint64_t kDerivedHashCost = 3;
 
-// Visits the message hashes in [from, to] in offset order, until `visit` returns false.
+// Visits the transaction id hashes of the messages in [from, to] in offset order, until `visit` returns
+// false.
 template <class Visit>
 void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
                    const Visit& visit) {
@@ -37,7 +39,8 @@ void for_each_hash(const Cycle& cycle, const AckTarget& target, std::int64_t fro
   cycle.budget->add_searched_ids(searched);
 }
 
-// Like for_each_hash(), for a part of the cursor's lease.
+// Visits the transaction id hashes of the leased messages in [from, to], until `visit` returns false. It uses
+// the hashes stored in the lease, if there are any.
 template <class Visit>
 void for_each_leased_hash(const Cycle& cycle, const AckTarget& target, std::int64_t from, std::int64_t to,
                           const Visit& visit) {
@@ -50,10 +53,11 @@ void for_each_leased_hash(const Cycle& cycle, const AckTarget& target, std::int6
     if (!visit(offset, hashes[static_cast<std::size_t>(offset - first)], cycle.now)) return;
 }
 
-// Resolves the target's items among the messages that `each_hash(visit)` visits, as for_each_hash() does.
+// Finds the offset of each ack item's message. `each_hash(visit)` must call `visit(offset, hash, timestamp)`
+// for each candidate message in offset order, until that returns false.
 ItemOffsets resolve_among(const AckTarget& target, const auto& each_hash) {
   ItemOffsets out(target.items.size());
-  // Usually the items are the first messages of the range, in order.
+  // Fast path: an ack usually names the first messages of the searched range, in order.
   std::size_t in_order = 0;
   each_hash([&](std::int64_t offset, const Hash128& hash, std::int64_t) {
     if (in_order == out.size() || hash != target.command.items[target.items[in_order]].hash) return false;
@@ -87,7 +91,8 @@ ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target) {
       target, [&](const auto& visit) { for_each_leased_hash(cycle, target, from, delivered.last, visit); });
 }
 
-// Hashes the transaction ids in the redriven rows, because retention may have removed the append rows.
+// Finds acked messages among the redriven ones. It hashes the transaction ids that their own rows hold,
+// because retention may have removed the hashes stored with the original appends.
 ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
   const std::int64_t first = target.cursor.committed + 1, last = target.cursor.batch_end.value_or(first);
   return resolve_among(target, [&](const auto& visit) {
@@ -130,8 +135,8 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
 
   if (target.cursor.batch_start) for_each_leased_hash(cycle, target, *target.cursor.batch_start, to, check);
 
-  // Search for all items in one pass, because this blocks the apply thread. The search widens in steps,
-  // because a duplicate nearly always repeats the latest ack.
+  // Search the messages before the cursor for all ack items at once, because this blocks the apply thread.
+  // The search widens in steps, because a repeated ack nearly always repeats the latest one.
   const std::int64_t nearest = cycle.bounds.ack_look_back_messages;
   for (const std::int64_t depth : {nearest, 16 * nearest, kDuplicateAckMessages, kLookBackMessagesMax}) {
     if (wanted.empty()) break;

@@ -29,15 +29,17 @@ void release(Settlement& out, std::int64_t first) {
   out.released = true;
 }
 
-// A share group has a delivery limit of its own, whose default is higher than that of retryLimit. So for a
-// share group, retryLimit applies only if it differs from its default.
+// Returns whether the leased batch has used up the queue's retryLimit. A Kafka share group has a delivery
+// limit of its own, with a higher default, so for such a group retryLimit applies only if it differs from its
+// default.
 bool has_no_retries_left(const AckTarget& target) {
   if (target.command.delivery_limited && target.options().retry_limit == store::QueueRow().retry_limit)
     return false;
   return retries_left(target.options(), target.cursor) == 0;
 }
 
-// For a message that has had its last attempt: returns whether it holds its partition.
+// For a message that has had its last attempt: returns whether it blocks its partition until an operator
+// frees it.
 bool holds_partition(const AckTarget& target, const AckItem& item) {
   return holds_exhausted(target.options()) && (item.status == AckStatus::failed || item.exhausted);
 }
@@ -51,8 +53,8 @@ bool keeps_dead_letter(const AckTarget& target, const AckItem& item) {
 struct BatchSettler {
   const AckTarget& target;
   const PerItem<ResolvedAck>& resolved;
-  bool retries_exhausted = false;     // evaluated before this ack
-  const ResolvedAck* held = nullptr;  // set by settle_from()
+  bool retries_exhausted = false;     // the batch had used up its retryLimit before this ack
+  const ResolvedAck* held = nullptr;  // the message at which settle_from() has blocked the partition, if any
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
     if (keeps_dead_letter(target, *message.item))
@@ -61,7 +63,8 @@ struct BatchSettler {
       ++out.dropped;
   }
 
-  // Settles the message at index `head` and consecutive ones after it, and returns the last settled offset.
+  // Goes through the acked messages from `resolved[head]` on, completing, dead-lettering or dropping each,
+  // until one must be delivered again or blocks the partition. Returns the new committed offset.
   std::int64_t settle_from(Settlement& out, std::size_t head) {
     std::int64_t last_completed = -1;
     for (const ResolvedAck& message : resolved)
@@ -70,7 +73,8 @@ struct BatchSettler {
     std::int64_t settled = resolved[head].offset - 1;
     for (std::size_t i = head; i < resolved.size(); ++i) {
       const ResolvedAck& message = resolved[i];
-      // Messages in a gap are implicitly acked only if a later one is `completed`.
+      // The cursor passes messages that the ack does not name only if it reports a later message as
+      // `completed`.
       if (message.offset > settled + 1 && last_completed < message.offset) return settled;
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
@@ -162,7 +166,8 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
     return out;
   }
 
-  // The first nack is final: its message is dead-lettered, dropped or held.
+  // The first nacked message is not delivered again: it is dead-lettered or dropped, or it blocks the
+  // partition.
   advance_cursor(out.cursor, settler.settle_from(out, static_cast<std::size_t>(head - resolved.begin())));
   release(out, first);
   if (const ResolvedAck* held = settler.held)
@@ -172,7 +177,8 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
   return out;
 }
 
-// Without a lease, `completed` items advance the cursor. The first nack and all later items are ignored.
+// Computes the result of an ack without a live lease. `completed` items advance the cursor. The first nack
+// and all later items are ignored.
 Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
   assert_unsettled(target, resolved);
   Settlement out{.cursor = target.cursor, .dead_lettered = {}};
@@ -182,7 +188,7 @@ Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& 
   out.changed = true;
   advance_cursor(out.cursor, std::prev(head)->offset);
   const bool whole = !out.cursor.batch_end || out.cursor.committed >= *out.cursor.batch_end;
-  clear_lease(out.cursor);  // any lease here has expired
+  clear_lease(out.cursor);  // if the cursor still has a lease, it has expired
   if (whole) reset_retry_state(out.cursor);
   return out;
 }

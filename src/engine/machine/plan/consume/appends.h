@@ -9,8 +9,8 @@
 
 namespace queen::machine::detail {
 
-// Visits the appends that overlap [from, to] in offset order, until `visit` returns false. A cold append may
-// have been loaded without its hashes.
+// Visits the partition's appends that overlap [from, to] in offset order, until `visit` returns false. An
+// append from `cold_data`, which was read from disk, may lack its transaction id hashes.
 template <class Visit>
 void for_each_append(const View& view, const ColdData& cold_data, Pid pid, std::int64_t from, std::int64_t to,
                      const Visit& visit) {

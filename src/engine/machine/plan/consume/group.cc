@@ -8,10 +8,12 @@
 namespace queen::machine::detail {
 namespace {
 
-// Returns the group row that this pop would register. Queue mode never conflates.
+// Returns the consumer group's row that this pop would register. The default group (kQueueMode) never
+// conflates, that is, skips to the newest message.
 store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   const PopCommand& pop = target.pop;
-  // A discovery pop carries one id but may register on many queues.
+  // A pop by namespace or task carries one group UUID but may register the group on many queues, so a UUID is
+  // derived for each.
   const Uuid uuid = pop.labels ? derived_uuid(pop.group_uuid, target.name, 0) : pop.group_uuid;
   store::GroupRow row = new_group(cycle, pop.group, uuid, pop.subscription);
   row.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
@@ -28,8 +30,9 @@ void resolve_names(const View& view, PopTarget& target) {
   if (target.pop.partition) target.pinned = view.find_partition(queue->id, *target.pop.partition);
 }
 
-// Checks the limits on a new group of the queue, and returns the error if it exceeds one. The group's ready
-// set may get every partition at once, so the memory for that is reserved beforehand.
+// Checks the limits on a new consumer group of the queue, and returns the error if it exceeds one. The
+// group's index of partitions with messages to deliver may get every partition at once, so the memory for
+// that is reserved beforehand.
 std::optional<RequestError> reserve_registration(Cycle& cycle, const store::Queue& queue,
                                                  std::string_view group) {
   const std::size_t key_bytes = store::kGroups.key(queue.tenant, queue.name, group).size();
@@ -64,12 +67,14 @@ bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row
   return true;
 }
 
-// A conflating pinned pop registers its group and creates a cursor in every existing partition. It emits
-// nothing if any partition needs a cold read. A queue with too many partitions for one step gets no cursors:
-// the subscription in the registration then says where the group starts.
+// Registers the group of a pop that names a partition and conflates (gets only the newest message), and
+// creates a cursor in every existing partition. It emits nothing if any partition needs a read from disk. A
+// queue with too many partitions for one command gets no cursors: the registered subscription then says where
+// the group starts.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   store::GroupRow row = registration(cycle, target);
-  constexpr std::size_t kVisitsPerCursor = 4;  // writing a cursor costs as much as this many visits
+  // Writing a cursor costs as much as indexing this many partitions.
+  constexpr std::size_t kVisitsPerCursor = 4;
   row.seeded = std::cmp_less_equal(cycle.view.counters(target.queue->id).partitions,
                                    cycle.view.index_step() / kVisitsPerCursor);
   if (!row.seeded) {
@@ -116,8 +121,8 @@ std::optional<RequestError> check_target(const PopTarget& target) {
   return std::nullopt;
 }
 
-// Returns an error if the group would have to read compacted records in any partition. A refused group tries
-// again with each pop, so the partition that caused the last refusal is checked first.
+// Returns an error if the group would have to read compacted records in any partition, which pops cannot do.
+// A refused group tries again with each pop, so the partition that caused the last refusal is checked first.
 std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   const auto check = [&](Pid pid) {
     return check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id()));
@@ -134,11 +139,13 @@ std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   return std::nullopt;
 }
 
-// Decides whether the pop conflates, and reports in `out` if the request asked for the opposite.
+// Decides whether the pop conflates (gets only the newest message of a partition), and reports in `out` if
+// the request asked for the opposite.
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
-  // If the queue does not exist, report the setting that registration would store.
+  // A registered group's own conflation setting applies. If the queue does not exist, report the requested
+  // setting, which a registration would store.
   const bool effective = target.registration ? target.registration->conflation : requested && !target.queue;
   target.conflation = named && effective;
   out.conflation = out.conflation || target.conflation;
@@ -197,8 +204,8 @@ void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, Registrat
   resolve_names(cycle.view, target);
   if (target.registration || check_target(target) || check_bases(cycle, target)) return;
 
-  // Counts the partitions that the registration will add to the group's ready set. A group that starts after
-  // the last push adds none; see may_have_ready() and recount_group().
+  // Count the partitions that registering the group will add to its index of partitions with messages to
+  // deliver. A group that starts after the last push adds none; see may_have_ready() and recount_group().
   const store::GroupRow row = registration(cycle, target);
   const store::QueueCounters queue = cycle.view.counters(target.queue->id);
   const bool indexes = target.group != nullptr || (target.options().max_size > 0 && queue.groups == 0) ||
@@ -277,7 +284,8 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
     if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
         start.cold_read.since_us != since)
       continue;
-    // An earlier read that found no match is out of date if more rows have been evicted since.
+    // An earlier search on disk that found no message from `since` on is out of date if more appends have
+    // been evicted from memory after it.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
     return std::clamp(start.offset, oldest, partition.last_offset + 1);
   }

@@ -9,16 +9,16 @@
 
 namespace queen::machine::detail {
 
-// One queue of a pop.
+// One queue that a pop reads, with the rows of the pop's consumer group in it.
 struct PopTarget {
   std::string_view tenant;
   const PopCommand& pop;
   std::string_view name;                // queue name
-  const store::Queue* queue = nullptr;  // null if it does not exist
-  const store::Group* group = nullptr;  // null if it has no registration and no cursor
+  const store::Queue* queue = nullptr;  // null if the queue does not exist
+  const store::Group* group = nullptr;  // null if the group has no registration and no cursor in the queue
   const store::GroupRow* registration = nullptr;
-  std::optional<Pid> pinned = {};  // the partition of a pinned pop, when it exists
-  bool conflation = false;         // effective policy
+  std::optional<Pid> pinned = {};  // the partition that the pop names, if it names one that exists
+  bool conflation = false;         // whether the pop delivers only the newest message of each partition
 
   const store::QueueRow& options() const { return *queue->row; }
   bool paused() const { return options().pauses.stops(pop.group); }
@@ -31,24 +31,26 @@ struct PopTarget {
   }
 };
 
-// Loads the queue, group and pinned partition into `target`, creates the queue and group where the pop
-// implies it, and sets the conflation policy. Registers nothing if it requests a cold read, or for a pop by
-// label. Returns an error if the group cannot pop from this queue.
+// Loads the pop's queue, group and named partition into `target`, creates the queue and group where the pop
+// implies it, and sets `target.conflation`. It does not register the group if it has to request a read from
+// disk, or for a pop by namespace or task. Returns an error if the group cannot pop from this queue.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
-// The registrations of one attempt of a pop by label.
+// Tracks the work of registering a group on the queues that a pop by namespace or task matches, so that one
+// command does a bounded amount of it.
 struct RegistrationStep {
-  std::size_t visits = 0;  // partitions that the registrations add to ready sets
-  bool more = false;       // a queue must wait for another step
+  std::size_t visits = 0;  // partitions that the registrations so far must index for the group
+  bool more = false;       // the group has yet to be registered on a queue, by a later command
   // The error of the first limit that kept the group from registering on a queue. The pop still serves the
   // other queues.
   std::optional<RequestError> refusal = {};
 };
-// Registers the group on an existing queue, if it is new there and the step has room.
+// Registers the pop's group on an existing queue if it is new there. If `step` has no room for the work of
+// indexing the queue's partitions, it sets `step.more` instead.
 void register_in_step(Cycle& cycle, PopTarget target, PopOutcome& out, RegistrationStep& step);
 
-// Returns an error if the group's next message has been moved into the base of a compacted partition, from
-// which pops cannot read. `cursor` is empty if the group has none in the partition.
+// Returns an error if the group's next message is among the partition's compacted records, which pops cannot
+// read. `cursor` is empty if the group has none in the partition.
 std::optional<RequestError> check_next_in_log(const Cycle& cycle, const PopTarget& target, Pid pid,
                                               const std::optional<store::CursorRow>& cursor);
 
@@ -62,12 +64,13 @@ struct PartitionAt {
   std::uint64_t queue_id = 0;
   const store::Partition& row;
 };
-// Returns the first retained offset whose timestamp is >= `since`, or last_offset + 1 if there is none.
-// Returns nullopt and sets `cold_read` if that needs cold data that `known` lacks.
+// Returns the first retained offset whose timestamp is >= `since`, or last_offset + 1 if there is none. If
+// that needs data from disk that `known` lacks, returns nullopt and sets `cold_read` to the read to make.
 std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,
                                                  const PartitionAt& at, std::int64_t since,
                                                  ColdRead& cold_read);
-// Returns the row for a newly registered group. Queue mode always starts at the oldest message.
+// Returns the row for a newly registered consumer group. The default group (kQueueMode) ignores
+// `subscription`, and always starts at the oldest message.
 store::GroupRow new_group(const Cycle& cycle, std::string_view group, const Uuid& uuid,
                           const Subscription& subscription);
 
@@ -80,18 +83,18 @@ store::CursorRow moved_to(std::optional<store::CursorRow> cursor, std::int64_t c
 struct PopBudget {
   std::uint64_t messages = 0;
   std::uint64_t bytes = 0;
-  std::size_t skipped = 0;     // ready partitions left unclaimed because a cold read is pending
-  bool stopped_early = false;  // return the claims so far instead of waiting for a cold read
+  std::size_t skipped = 0;  // partitions with messages that the pop leaves until its reads from disk are done
+  bool stopped_early = false;  // the pop visits no more partitions, and returns what it has leased so far
 };
 
-// The state of a pop while it claims partitions of one queue.
+// The state of a pop while it leases partitions of one queue.
 struct PopContext {
   Cycle& cycle;
   const PopTarget& target;
   PopOutcome& out;
   PopBudget& budget;
-  // What the group's maxConcurrency and rateLimit still allow. Each claim reduces its `partitions` and
-  // `messages`. end_claims() charges `delivered` to the group's rate limit.
+  // What the group's maxConcurrency and rateLimit still allow. Each leased partition reduces its `partitions`
+  // and `messages`. end_claims() charges `delivered` to the group's rate limit.
   store::Allowance allowance = store::allowance_of(cycle.view, *target.queue, target.pop.group, cycle.now);
   std::uint64_t delivered = 0;
 
@@ -100,7 +103,8 @@ struct PopContext {
            allowance.messages == 0 ||
            out.claims.size() + out.cold_reads.size() + budget.skipped >= out.partitions_max;
   }
-  // Requests a cold read, or ends the pop early if it already has claims.
+  // Asks the broker to read data from disk and resubmit the pop. If the pop has already leased messages, it
+  // ends early instead, and returns those.
   void request_read(const ColdRead& cold_read) {
     if (out.claims.empty())
       out.cold_reads.push_back(cold_read);
@@ -116,19 +120,23 @@ struct PopContext {
 // schedules a recheck for the time when that ends. The caller fills in the queue and partition names of the
 // claim.
 void try_claim(PopContext& pop, Pid pid);
-// Charges the claims to the group's rate limit. Call it after the last try_claim() of a queue.
+// Charges the messages that the pop has leased to the group's rate limit. Call it after the last try_claim()
+// of a queue.
 void end_claims(PopContext& pop);
 
 // Moves the cursor past the messages before `oldest`, which can no longer be read. They do not count as
-// consumed. Every claim starts with this (machine/model/leased_range.h).
+// consumed. It is called before every new lease (machine/model/leased_range.h).
 void pass_removed(store::CursorRow& row, std::int64_t oldest);
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);
-// Settles the messages up to and including `to`, and moves the attempt marker to the next one.
+// Commits the messages up to and including `to`. The count of delivery attempts then applies to the next
+// message.
 void advance_cursor(store::CursorRow& row, std::int64_t to);
-// Settles the messages before `offset`, and holds the partition there. The caller must end the lease.
+// Commits the messages before `offset`, and blocks the partition at that message until an operator frees it.
+// The caller must end the lease.
 void hold_at(store::CursorRow& row, std::int64_t offset, std::string_view error, std::int64_t now_us);
-// Forgets the attempts and failures of the batch, and ends a hold.
+// Clears the cursor's delivery attempts, retries, last failure and retry delay. This also frees a partition
+// that hold_at() has blocked.
 void reset_retry_state(store::CursorRow& row);
 
 }  // namespace queen::machine::detail

@@ -42,13 +42,14 @@ std::int64_t lease_us(const PopCommand& pop, const store::QueueRow& queue) {
   return std::max<std::int64_t>(seconds, 1) * kSecondUs;
 }
 
-// A partition that a pop is about to claim.
+// A partition from which a pop is about to lease messages.
 struct Candidate {
   Pid pid;
   store::Partition partition;
   std::optional<store::CursorRow> cursor;
-  std::int64_t first = 0;                      // first offset to deliver
-  std::optional<std::int64_t> head_timestamp;  // created_at of `first`, if known from a cold read
+  std::int64_t first = 0;  // first offset to deliver
+  // Timestamp of the message at `first`, if it was read from disk.
+  std::optional<std::int64_t> head_timestamp;
 
   bool is_cold(std::int64_t offset) const {
     return offset < std::max(partition.rows_start, partition.log_start);
@@ -57,8 +58,9 @@ struct Candidate {
   bool starts_in_lake() const { return first < partition.log_start; }
 };
 
-// Returns the last offset whose delay has elapsed, or first - 1 if there is none. Returns nullopt if a cold
-// read is needed, which happens only if the delay was raised after rows were evicted.
+// Returns the last offset whose delay (delayedProcessing) has elapsed, or candidate.first - 1 if there is
+// none. Returns nullopt if timestamps must be read from disk, which happens only if the delay was raised
+// after they were evicted from memory.
 std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
   const std::int64_t delay = std::int64_t{std::max(pop.target.options().delayed_processing, 0)} * kSecondUs;
   const std::int64_t held_from = pop.cycle.now - delay + 1;  // messages from this time on are delayed
@@ -72,7 +74,8 @@ std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
   candidate.head_timestamp = remembered;
   if (remembered >= held_from) return candidate.first - 1;
 
-  // An earlier cold read is still usable: messages that were due then are due now.
+  // Reuse an earlier search on disk for the first delayed message: the messages whose delay had elapsed then
+  // are still deliverable.
   for (const ColdStart& known : pop.target.pop.cold.starts) {
     if (known.cold_read.kind != ColdRead::Kind::due || known.cold_read.pid != candidate.pid ||
         known.cold_read.from != candidate.first)
@@ -90,7 +93,7 @@ std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
   return std::nullopt;
 }
 
-// Returns the time at which the delay of the candidate's first message ends.
+// Returns the time at which the delay (delayedProcessing) of the partition's next message ends.
 std::int64_t due_at(const PopContext& pop, const Candidate& candidate) {
   const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   const std::int64_t timestamp = candidate.head_timestamp ? *candidate.head_timestamp
@@ -99,13 +102,13 @@ std::int64_t due_at(const PopContext& pop, const Candidate& candidate) {
   return timestamp + std::int64_t{pop.target.options().delayed_processing} * kSecondUs;
 }
 
-// Returns the number of the next delivery of the message at `first`, from 1.
+// Returns which delivery attempt of the message at offset `first` comes next, counted from 1.
 std::uint32_t next_attempt(const store::CursorRow& row, std::int64_t first) {
   return row.attempt_offset == first ? row.attempt_count + 1 : 1;
 }
 
-// Stores in a new lease the hashes of the transaction ids that its acks would not find in the log; see
-// machine/model/leased_range.h.
+// Stores the transaction id hashes of a new lease's messages in the cursor, if its acks might not find them
+// in the log: for conflated and redriven messages, and those from the lake. See machine/model/leased_range.h.
 void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& candidate) {
   row.delivered.clear();
   if (!row.lease_conflated && !row.on_redriven() && !candidate.starts_in_lake()) return;
@@ -130,8 +133,8 @@ void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& 
                       row.delivered.push_back(append.hash_at(offset));
                     return true;
                   });
-  // A node of release 0.2 makes its cold reads of the lake without hashes. The lease then keeps none, and its
-  // acks read the lake again.
+  // A node of release 0.2 reads messages from the lake without their id hashes. The lease then stores none,
+  // and its acks read the lake again.
   if (row.delivered.size() != count) row.delivered.clear();
 }
 
@@ -156,8 +159,8 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
   keep_hashes(pop, row, candidate);
 }
 
-// Returns the highest offset up to `last` that fits the byte budget, and charges the budget. Each message
-// counts as the average size within its append.
+// Returns the highest offset up to `last` that fits in the bytes that the pop may still deliver, and
+// subtracts the messages from those bytes. Each message counts as the average size within its append.
 std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int64_t last) {
   std::optional<std::int64_t> fits;
   for_each_append(
@@ -180,17 +183,19 @@ std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int6
         left -= taken < requested ? left : std::min(taken * each, left);
         return taken == requested && append.end < last;
       });
-  return fits.value_or(last);  // if no append was found, reading the claim reports the error
+  return fits.value_or(last);  // if no append was found, the broker reports the error when it reads the lease
 }
 
-// Counts a claim towards the limits of the group. It is also called for a claim that waits for a cold read.
-// Otherwise a pop that may deliver one message would request a read from every ready partition.
+// Counts one partition's lease towards the group's concurrency and rate limits. It is also called for a lease
+// that must wait for a read from disk. Otherwise a pop that may deliver one message would request a read for
+// every partition that has messages.
 void use_allowance(PopContext& pop, std::uint64_t messages) {
   pop.allowance.messages -= messages;
   --pop.allowance.partitions;
 }
 
-// Like within_bytes(), for a range that starts with cold messages. Returns nullopt if it needs a cold read.
+// Returns the highest offset up to `last` that fits in the pop's byte limit, when the sizes of the first
+// messages are not in memory. Returns nullopt if they must be read from disk.
 std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& candidate,
                                               std::int64_t last) {
   const ColdData& cold_data = pop.target.pop.cold;
@@ -198,18 +203,19 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
       std::find_if(cold_data.covered.begin(), cold_data.covered.end(), [&](const ColdData::Range& range) {
         return range.pid == candidate.pid && range.from == candidate.first;
       });
-  // A claim is read from the lake or from the log, not from both.
+  // The messages of one lease are read from the lake or from the log, not from both.
   if (candidate.starts_in_lake()) last = std::min(last, candidate.partition.log_start - 1);
   const std::int64_t cold_end =
       candidate.starts_in_lake() ? last : std::min(last, candidate.partition.rows_start - 1);
   if (known != cold_data.covered.end())
     return within_bytes(pop, candidate, known->to < cold_end ? known->to : last);
 
-  // No read of the sizes is needed if the pop takes a single message, which is delivered whatever its size.
+  // The message sizes need not be read from disk if the pop takes a single message, which is delivered
+  // whatever its size.
   const bool single = std::min(pop.budget.messages, pop.allowance.messages) == 1;
   if (single && pop.out.claims.empty() && !candidate.starts_in_lake()) return last;
-  // A share pop takes one message from each partition, so looking up its size would cost as much as reading
-  // it. The broker limits the size of the response instead.
+  // A Kafka share group's pop takes one message from each partition, so reading its size from disk would cost
+  // as much as reading the message. The broker limits the size of the response instead.
   if (pop.target.pop.share && !candidate.starts_in_lake()) return last;
 
   pop.request_read({.kind = ColdRead::Kind::appends,
@@ -224,9 +230,11 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
   return std::nullopt;
 }
 
-// Returns the last offset to claim in [first, newest], or nullopt if a cold read is needed.
+// Returns the last offset to lease in [candidate.first, newest], given the pop's limits on messages and
+// bytes, or nullopt if data must first be read from disk.
 std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& candidate, std::int64_t newest) {
-  // The size of a cold redriven message is unknown. The broker shortens the claim to its response budget.
+  // The size of a redriven message is unknown once its append has been evicted from memory. The broker then
+  // shortens the lease to what fits in its response.
   if (candidate.cursor->on_redriven())
     return candidate.starts_cold() ? newest : within_bytes(pop, candidate, newest);
 
@@ -265,8 +273,8 @@ std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std
   return candidate.first + static_cast<std::int64_t>(tokens) - 1;
 }
 
-// Charges a claim to the partition's rate limit, the pop's batch size and the group's limits. Releasing a
-// claim does not return its tokens, because its messages may already have been sent.
+// Charges leased messages to the partition's rate limit, the pop's batch size and the group's limits.
+// Releasing the lease does not refund the rate limits, because its messages may already have been sent.
 void charge_claim(PopContext& pop, store::CursorRow& cursor, std::uint64_t messages) {
   cursor.rate_empty_at = bucket_of(pop, cursor).after_taking(messages, pop.cycle.now);
   pop.budget.messages -= messages;
@@ -280,13 +288,15 @@ struct Redelivery {
   // A lease on the message has expired, and the queue has maxDeliveries. An expired batch does not show which
   // message stopped its worker, so its messages are redelivered one at a time.
   bool isolating = false;
-  // This is the last delivery that a share pop's delivery limit allows, or a later one. The message is
-  // delivered alone. Otherwise one that stops its worker would use up the deliveries of the whole batch.
+  // The next delivery is the last that a Kafka share group's delivery limit allows, or is beyond it. The
+  // message is then delivered alone. Otherwise a message that crashes its worker would use up the deliveries
+  // of the whole batch.
   bool at_limit = false;
-  bool exhausted = false;  // see PopClaim::exhausted
+  bool exhausted = false;  // the message has used up its deliveries, and is to be dead-lettered
 };
 
-// `head` is the first message that the claim would deliver.
+// Works out how earlier deliveries restrict the next lease. `head` is the offset of the first message that
+// the lease would deliver.
 Redelivery redelivery_of(const PopContext& pop, const Candidate& candidate, std::int64_t head) {
   Redelivery out{.expiries = expiries_from(*candidate.cursor, head)};
   const std::int64_t max_deliveries = pop.target.options().max_deliveries;
@@ -303,7 +313,7 @@ Redelivery redelivery_of(const PopContext& pop, const Candidate& candidate, std:
   return out;
 }
 
-// Leases the messages from `candidate.first` to `last`, adds the claim to the outcome and emits the cursor.
+// Leases the messages from `candidate.first` to `last`, adds them to the pop's outcome and emits the cursor.
 void grant_claim(PopContext& pop, Candidate& candidate, std::int64_t last, const Redelivery& redelivery) {
   store::CursorRow& row = *candidate.cursor;
   const bool after_expiry = row.worker.has_value();
@@ -330,9 +340,10 @@ void grant_claim(PopContext& pop, Candidate& candidate, std::int64_t last, const
   emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
 }
 
-// Claims as many of the messages from `candidate.first` to `newest` as the limits of the pop allow.
+// Leases as many of the messages from `candidate.first` to `newest` as the limits of the pop allow.
 void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
-  // Only a pinned pop gets here while its group is throttled; any other stops at PopContext::full().
+  // The group has reached its rate or concurrency limit. Only a pop that names its partition gets here then;
+  // any other stops at PopContext::full().
   if (pop.allowance.throttle) {
     pop.out.throttled = true;
     return;
@@ -342,7 +353,8 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const bool share = pop.target.pop.share;
   const std::int64_t head = conflating ? newest : candidate.first;
   const Redelivery redelivery = redelivery_of(pop, candidate, head);
-  // The batch of a share pop spans partitions, so a message is alone only if it is the pop's only claim.
+  // The message must be delivered alone. A Kafka share group's pop takes messages from many partitions, so it
+  // takes this one only if it has no other, and then stops.
   if (share && (redelivery.isolating || redelivery.at_limit)) {
     pop.budget.stopped_early = true;
     if (!pop.out.claims.empty()) return;
@@ -353,17 +365,17 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   if (!last || *last < candidate.first) return;
   if (pop.out.cold_reads.empty()) return grant_claim(pop, candidate, *last, redelivery);
 
-  // The pop will be submitted again after its cold reads, and can then claim this partition. Counting the
-  // claim now keeps the pop from requesting more reads than its batch can use.
+  // The pop has requested reads from disk, so it leases nothing until it is submitted again. Counting this
+  // partition's messages now keeps it from requesting more reads than its batch can use.
   ++pop.budget.skipped;
   const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(*last - candidate.first + 1);
   pop.budget.messages -= messages;
   use_allowance(pop, messages);
 }
 
-// Claims a run of consecutive redriven messages. Either all of them hold a copy of their payload or none
-// does, so that an ack can tell from the first whether a dead letter needs a read of the lake. Redriven
-// messages are not conflated, and have already waited for their delay and window.
+// Leases redriven messages (dead letters returned to the group) with consecutive offsets. Either all of them
+// hold a copy of their payload or none does, so that an ack can tell from the first whether a dead letter
+// needs a read of the lake. Conflation, the queue's delay and its window buffer do not apply to them.
 void claim_redriven(PopContext& pop, Candidate& candidate) {
   candidate.first = candidate.cursor->redrive->head;
   std::uint64_t left =
@@ -380,14 +392,15 @@ void claim_redriven(PopContext& pop, Candidate& candidate) {
   claim(pop, candidate, last);
 }
 
-// Returns whether an unregistered group (a pinned pop) subscribes to new messages only.
+// Returns whether the pop's group is not registered, as with a pop that names its partition, and subscribes
+// to new messages only.
 bool starts_at_end(const PopContext& pop) {
   return !pop.target.registration && pop.target.pop.group != kQueueMode &&
          pop.target.pop.subscription.mode == Subscription::Mode::fresh;
 }
 
 // Handles a partition with nothing to deliver. The cursor still moves to the end if retention deleted its
-// unread messages, or if this is the first pop of a group for which starts_at_end() holds.
+// unread messages, or if this is the first pop of an unregistered group that subscribes to new messages only.
 void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
   const bool emptied = candidate.cursor->committed < candidate.partition.last_offset ||
                        (is_new_cursor && candidate.partition.log_start > candidate.partition.last_offset);
@@ -398,8 +411,9 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
   pop.cycle.emit(pop.target.set_cursor(candidate.pid, *candidate.cursor));
 }
 
-// Returns the latest time to which the window buffer can delay the first message. Append rows are kept at
-// least that long, unless the window was set after their eviction, so a cold message is ready now.
+// Returns the latest time until which the queue's window buffer, which waits for a pause in the pushes, can
+// hold back the next message. Timestamps stay in memory at least that long, unless the window was set after
+// their eviction, so a message without one is deliverable now.
 std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   if (!head) return pop.cycle.now;
@@ -441,7 +455,8 @@ std::optional<std::int64_t> oldest_deliverable(PopContext& pop, const Candidate&
   return has_history ? std::min(command.cold.history_start(candidate.pid), log_start) : log_start;
 }
 
-// Claims the messages from `candidate.first` on that neither the window buffer nor the delay holds back.
+// Leases the messages from `candidate.first` on that neither the queue's windowBuffer nor its
+// delayedProcessing holds back.
 void claim_due(PopContext& pop, Candidate& candidate) {
   const std::int32_t window = pop.target.options().window_buffer;
   const std::int64_t quiet_at = candidate.partition.last_created_at + std::int64_t{window} * kSecondUs;
@@ -468,7 +483,8 @@ void try_claim(PopContext& pop, Pid pid) {
   const bool is_new_cursor = !candidate.cursor;
 
   const bool paused = pop.target.paused() || pop.target.options().pauses.stops(pid);
-  // A pause does not yet stop a pinned pop without a cursor, which may have to record where its group starts.
+  // A paused partition or group delivers nothing. A pop without a cursor still goes on for now, because if it
+  // names the partition it may have to record where its group starts.
   if (paused && candidate.cursor) return;
   if (candidate.cursor && must_wait(pop, *candidate.cursor)) return;
 
@@ -495,7 +511,8 @@ void try_claim(PopContext& pop, Pid pid) {
 void pass_removed(store::CursorRow& row, std::int64_t oldest) {
   if (oldest <= row.committed + 1) return;
   row.committed = oldest - 1;
-  // The retries of a removed message do not count against the next one.
+  // Reset the retry count, so that the failures of a message that has been removed do not count against the
+  // next one.
   if (!row.failure || row.failure->offset < oldest) row.batch_retry_count = 0;
 }
 

@@ -15,8 +15,9 @@
 namespace queen::machine::detail {
 
 struct GroupHint {
-  Pid next_pid;                              // round-robin position of the next pop
-  std::optional<double> drained_per_second;  // smoothed: messages acked per second of lease
+  Pid next_pid;  // the partition at which the group's next pop starts its round-robin
+  // Moving average of the messages that the group acks per second of holding a lease.
+  std::optional<double> drained_per_second;
 
   void record_throughput(double per_second) {
     constexpr double kSampleWeight = 0.25;
@@ -25,19 +26,20 @@ struct GroupHint {
   }
 };
 
-// A reference is valid until the next call of the same method.
+// What the planner remembers between commands, only for fairness and speed. A reference that a method returns
+// is valid until the next call of that method.
 class PopHints {
  public:
   GroupHint& of(store::GroupId group) { return at(groups_, group); }
-  // The queue of this priority that was served first by the last discovery pop with the same group and
-  // labels. The next pop starts after it.
+  // The queue of this priority that was served first by the last pop with the same group, namespace and task.
+  // The next such pop starts after it.
   std::string& last_queue(std::string_view tenant, const PopCommand& pop, std::int64_t priority) {
     return at(last_queues_,
               Rotation(tenant, pop.group, pop.labels->namespace_name, pop.labels->task, priority));
   }
-  // The partition of a compacted topic that last kept a group from registering, or Pid{}.
+  // The partition whose compacted records last kept a group from registering on the queue, or Pid{}.
   Pid& compacted_partition(std::uint64_t queue_hash) { return at(compacted_partitions_, queue_hash); }
-  // The timestamp of a delayed message whose append is evicted, once a cold read has found it.
+  // Caches the timestamp of a delayed message that is no longer in memory, once it has been read from disk.
   std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {
     return at(cold_timestamps_, std::pair(pid, offset));
   }
@@ -49,14 +51,14 @@ class PopHints {
     const auto found = closed_queues_.find(store::queue_hash(tenant, queue));
     return found != closed_queues_.end() && now_us < found->second;
   }
-  // Records each rate in `other` as one sample.
+  // Adds each group's ack rate in `other` to the group's moving average here, as one sample.
   void merge_rates(const PopHints& other) {
     for (const auto& [group, hint] : other.groups_)
       if (hint.drained_per_second) of(group).record_throughput(*hint.drained_per_second);
   }
 
  private:
-  static constexpr std::size_t kHintsMax = 65'536;  // per map; a map that exceeds it is cleared
+  static constexpr std::size_t kHintsMax = 65'536;  // a map of hints with more entries than this is cleared
 
   using Label = std::optional<std::string>;
   using Rotation = std::tuple<std::string, std::string, Label, Label, std::int64_t>;

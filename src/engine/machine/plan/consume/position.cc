@@ -5,7 +5,7 @@
 namespace queen::machine::detail {
 namespace {
 
-// The estimated size of a position, excluding its strings.
+// The estimated bytes that setting one cursor (a Position) adds to a log entry, excluding its strings.
 constexpr std::uint64_t kPositionBytes = 256;
 
 bool ensure_group(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal) {
@@ -83,11 +83,13 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   if (!pid)
     pid = create_partition(cycle, command, position.queue, position.partition,
                            derived_uuid(command.request_id, "position partition", ordinal));
-  if (!ensure_group(cycle, command, position, ordinal)) return true;  // the command is rejected
+  // The group could not be registered, which has rejected the command.
+  if (!ensure_group(cycle, command, position, ordinal)) return true;
 
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
-  // A position acknowledges every message before it, as a committed offset does in Kafka. A position beyond
-  // the partition's end acknowledges nothing, because it skips messages that have not been pushed yet.
+  // Setting a cursor explicitly acknowledges every message before it, as a committed offset does in Kafka. An
+  // offset beyond the partition's end acknowledges nothing, because it skips messages that have not been
+  // pushed yet.
   const bool beyond_end = row.committed > cycle.view.partition(*pid).value().last_offset;
   row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;

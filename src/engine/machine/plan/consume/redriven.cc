@@ -13,8 +13,8 @@ void forget_head(store::CursorRow& row) {
   row.expiries.reset();
 }
 
-// Ends the delivery of redriven messages in a stored cursor, and restores the retry state that its first
-// unread message had before they took precedence.
+// Switches a stored cursor from redriven messages (dead letters returned to the group) back to the
+// partition's unread messages, and restores the retry state that the first unread message had.
 void turn_to_unread(store::CursorRow& row) {
   if (row.on_redriven()) {
     forget_head(row);
@@ -31,8 +31,9 @@ void turn_to_unread(store::CursorRow& row) {
 bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter) {
   const auto cursor = store::cursor_of(view, dead_letter.pid, dead_letter.group);
   if (!cursor) return false;
-  // Either the cursor or the registration may be what dates the group: a pinned pop creates a cursor without
-  // a registration, and a group can lose its cursors and stay registered.
+  // The dead letter belongs to the current group if its cursor or its registration is older than the failure.
+  // Both are checked: a pop that names a partition creates a cursor without a registration, and a group can
+  // lose its cursors and stay registered.
   if (cursor->created_at <= dead_letter.failed_at) return true;
 
   const store::Group* group =
@@ -70,8 +71,8 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
     lowest = offset;
     return false;
   });
-  // The cursor counts redriven messages that do not exist if an operator has skipped the entry that added
-  // them.
+  // The cursor counts redriven messages, but none exists. That happens if an operator has skipped the log
+  // entry that added them.
   if (!lowest) {
     row.redrive->waiting = 0;
     return turn_to_unread(row);
@@ -104,7 +105,8 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   redrive.head = next;
   redrive.batch_end = row.batch_end.value_or(-1);
 
-  // In the stored form, `committed` refers to the unread messages again, and a lease covers none of them.
+  // While redriven messages were handled, `committed` pointed among them. Restore the stored committed
+  // offset, which refers to the partition's unread messages; a lease covers none of those.
   const store::CursorRow stored = store::cursor_of(cycle.view, set.pid, set.group).value();
   row.committed = stored.committed;
   row.total_consumed = stored.total_consumed;
@@ -132,15 +134,18 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
 
 void forget_failures(Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
                      FunctionRef<bool(std::int64_t)> completed) {
-  // One deleted row counts as this many ids towards CommandBudget::kSearchedIdsMax.
+  // Deleting one row counts as searching this many transaction ids, towards the command's limit on work
+  // (CommandBudget::kSearchedIdsMax).
   constexpr std::uint64_t kIdsPerRow = 128;
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
     return;
-  if (before.lease_conflated && set.row.held()) return;  // only the held message was delivered
+  // A conflating lease delivers only its newest message, and that one now blocks the partition, so no
+  // delivered message was completed.
+  if (before.lease_conflated && set.row.held()) return;
 
-  // Only delivered messages count. The cursor may also pass messages that retention has removed or that
-  // conflation has left out.
+  // Delete the dead letters only of messages that were delivered. The cursor may also pass messages that
+  // retention has removed, or that were skipped because the group gets only the newest.
   const std::int64_t delivered =
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
@@ -212,7 +217,9 @@ std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const
                     .transaction_id = std::string(message.transaction_id),
                     .payload = Bytes(message.payload),
                     .error = "the group was deleted before it completed the redriven message",
-                    .failed_at = cycle.now - 1,  // before any group that this entry creates
+                    // Backdated, so that a group of the same name that this log entry creates does not own
+                    // the dead letter.
+                    .failed_at = cycle.now - 1,
                     .in_log = !message.has_copy});
     spent += 1 + (message.transaction_id.size() + message.payload.size()) / kBytesPerRow;
     return spent < limit;

@@ -22,23 +22,27 @@ namespace queen::machine::detail {
 // twice.
 bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter);
 
-// Makes a stored cursor, which must have `redrive` and no live lease, the head cursor of its lowest redriven
-// message.
+// Points a copy of a stored cursor at the group's lowest redriven message, by setting `committed` just before
+// it, so that the usual pop and ack code handles that message. The cursor must have `redrive` and no live
+// lease.
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row);
 
-// Emits a head cursor in its stored form, and deletes the redriven messages that it has passed.
+// Stores a cursor that a pop or ack has changed. If it points at redriven messages, this deletes those that
+// it has passed, and restores its committed offset among the partition's unread messages.
 void emit_head_cursor(Cycle& cycle, CursorSet&& set);
 
 // After a seek back, a group can complete a message that it failed before. This function deletes the group's
 // dead letters and redriven rows for the delivered messages that `set` commits, so that no redrive repeats
-// them. `before` and `set.row` are head cursors; call it before emit_head_cursor(). `completed` returns false
-// for a message that has just failed again, whose rows stay.
+// them. `before` and `set.row` are the old and new cursor in the form that to_head_cursor() gives; call it
+// before emit_head_cursor(). `completed` returns false for a message that has just failed again, whose rows
+// stay.
 void forget_failures(
     Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
     FunctionRef<bool(std::int64_t offset)> completed = [](std::int64_t) { return true; });
 
-// Returns whether forget_failures() would have too many rows to delete at the offsets `first` to `last`. Only
-// an ack without a lease needs this check, because it can commit a million messages at once.
+// Returns whether committing the offsets `first` to `last` would delete too many of the group's dead letters
+// and redriven messages for one command. Only an ack without a lease needs this check, because it can commit
+// a million messages at once.
 bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std::int64_t first,
                               std::int64_t last);
 
@@ -46,15 +50,17 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t offset, const store::RedrivenHead& row)> visit);
 
-// Returns whether the group has a redriven message at `offset` that holds its own copy.
+// Returns whether the group has a redriven message at `offset` whose row holds the payload itself, instead of
+// referring to the log.
 bool has_redriven_copy(const View& view, Pid pid, std::string_view group, std::int64_t offset);
-// Gives a new dead letter the copy that its redriven message holds. Returns false if there is none.
+// For a redriven message that has failed again: copies the payload and ids that its row holds into the new
+// dead letter. Returns false if there is no such row, or it has no payload.
 bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 
 // Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
-// Like drop_redriven(), for a group that is being deleted: the messages become its dead letters again,
-// because they may have no other copy. Returns how much of `limit` it has spent; a message with a large copy
+// For a group that is being deleted: turns its redriven messages back into dead letters, because they may
+// have no other copy. Returns how much of the row budget `limit` it has spent; a message with a large payload
 // counts as several.
 std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
                             std::size_t limit);

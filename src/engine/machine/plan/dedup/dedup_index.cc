@@ -20,9 +20,9 @@ std::uint32_t fingerprint_of(Pid pid, BytesView hash) {
   return std::max<std::uint32_t>(static_cast<std::uint32_t>(mixed >> 32), 1);
 }
 
-// Returns whether the message at `offset` has the full hash and is within the window. Offsets below `low` are
-// known to be outside the window. When the message turns out to be too old, `low` is raised to the start of
-// the window, because a reused id can have many old messages.
+// Returns whether the message at `offset` has this transaction id hash and is within the deduplication
+// window. Offsets below `low` are known to be outside the window. When the message turns out to be too old,
+// `low` is raised to the start of the window, because a reused id can have many old messages.
 bool holds(const IdQuery& query, std::int64_t offset, BytesView hash, std::int64_t& low) {
   if (offset < low) return false;
   const auto append = store::append_at(query.view, query.pid, offset);
@@ -52,7 +52,8 @@ std::optional<std::uint64_t> search_rows(const IdQuery& query, BytesView hash) {
 
 }  // namespace
 
-// Depends only on the fingerprint, so a shard can grow without the full hashes.
+// Returns the slot at which probing for a fingerprint begins. It depends only on the fingerprint, so the
+// table can grow without the full hashes.
 std::size_t DedupIndex::Shard::home_of(std::uint32_t fingerprint) const {
   return (std::uint64_t{fingerprint << kShardBits} * slots.size()) >> 32;
 }
@@ -140,8 +141,8 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
        at = at + 1 == shard.slots.size() ? 0 : at + 1) {
     if (shard.slots[at].fingerprint != fingerprint) continue;
     if (++repeats == repeats_max_) return search_rows(query, hash);
-    // A slot has only the low 32 bits of the offset, and a partition with stored batches can have more
-    // offsets than that in memory. So every offset with those bits is tried.
+    // A slot of the index has only the low 32 bits of an offset, and a partition with Kafka record batches
+    // can have more than 2^32 offsets in memory. So every offset with those low bits is tried.
     for (std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
          offset >= low; offset -= 1LL << 32)
       if (offset < earliest.value_or(INT64_MAX) && holds(query, offset, hash, low)) earliest = offset;
@@ -153,8 +154,9 @@ void DedupIndex::appended(Pid pid, std::uint64_t base_offset, BytesView hashes) 
   if (is_loaded(pid)) insert(pid, base_offset, hashes);
 }
 
-// A slot does not name its partition, so stale slots cannot be removed one by one. Clearing the index when a
-// third is stale means that at most two slots are reloaded for each stale one.
+// A slot of the index does not name its partition, so the slots of removed messages cannot be freed one by
+// one. Instead the index is cleared when a third of it is stale, so at most two slots are reloaded for each
+// stale one.
 void DedupIndex::removed(Pid pid, std::int64_t messages) {
   if (messages == 0 || !is_loaded(pid)) return;
   stale_ += static_cast<std::size_t>(messages);

@@ -17,34 +17,38 @@
 
 namespace queen::machine {
 
-// A search for the earliest messages of a partition that have given ids. Borrows everything.
+// A search for the earliest messages of a partition that have given transaction ids. It owns none of the data
+// that it refers to.
 struct IdQuery {
-  const store::View& view;  // includes every planned append
+  const store::View& view;  // must include the appends that are planned but not yet applied
   Pid pid;
   const store::Partition& partition;
-  BytesView hashes;           // 16 bytes each
-  std::int64_t since_us = 0;  // older messages do not count
+  BytesView hashes;           // the hashes of the transaction ids to find, 16 bytes each
+  std::int64_t since_us = 0;  // start of the deduplication window; older messages are ignored
 };
-using FoundOffsets = std::vector<std::optional<std::uint64_t>>;  // one per hash
+// For each hash of an IdQuery, the offset of the message that has it, or nullopt.
+using FoundOffsets = std::vector<std::optional<std::uint64_t>>;
 
-// A partition's rows are loaded by its first find(). Not thread-safe; used only by the planner.
+// A hash table from transaction ids to offsets, for finding duplicate pushes. A partition's ids are loaded by
+// its first find(). Not thread-safe; used only by the planner.
 class DedupIndex {
  public:
-  // A fingerprint gets at most `repeats_max` slots. An id can be stored any number of times while
-  // deduplication is off, and inserting all of its repeats would take quadratic time. A lookup that finds
-  // `repeats_max` slots searches the append rows instead.
+  // The fingerprint of a transaction id gets at most `repeats_max` slots. An id can be stored any number of
+  // times while deduplication is off, and inserting all of its repeats would take quadratic time. A lookup
+  // that finds `repeats_max` slots scans the partition's appends instead.
   explicit DedupIndex(std::size_t repeats_max = kDefaultBounds.dedup_repeats) : repeats_max_(repeats_max) {}
 
   // Sets `offsets`, for each hash of the query, to the offset of the earliest message that has it, or
   // nullopt.
   void find(const IdQuery& query, FoundOffsets& offsets);
-  // Starts loading the slot of the first hash into the cache.
+  // Starts loading the table slot for the first of `hashes` into the processor's cache.
   void prefetch(Pid pid, BytesView hashes) { prepare(pid, hashes.substr(0, sizeof(Hash128))); }
-  // Must be called for every planned append; otherwise find() misses duplicates. It ignores stored batches.
+  // Adds the transaction ids of an append to the index. It must be called for every planned append; otherwise
+  // find() misses duplicates. It ignores Kafka record batches, which are not deduplicated.
   void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
-  // Reports that the append rows of this many messages are gone, so their slots are stale. Once a third of
-  // all slots are stale, the index is cleared. Messages of stored batches have no slots; counting them only
-  // clears the index sooner.
+  // Reports that the transaction ids of this many messages have left memory, so their slots in the index are
+  // stale. Once a third of all slots are stale, the index is cleared. The messages of Kafka record batches
+  // have no slots; counting them only clears the index sooner.
   void removed(Pid pid, std::int64_t messages);
   void clear() { *this = DedupIndex(repeats_max_); }
 
@@ -52,12 +56,13 @@ class DedupIndex {
 
  private:
   struct Slot {
-    std::uint32_t fingerprint = 0;  // 0 = free
-    std::uint32_t offset = 0;       // modulo 2^32; a partition has fewer messages in memory
+    std::uint32_t fingerprint = 0;  // a hash of the partition and transaction id; 0 if the slot is free
+    std::uint32_t offset = 0;       // the low 32 bits of the message's offset
   };
-  // The table is split by fingerprint, so that growing it copies only a small part at a time.
+  // One part of the hash table. The table is split by fingerprint, so that growing it copies only a small
+  // part at a time.
   struct Shard {
-    std::vector<Slot> slots;  // at most 4/5 used
+    std::vector<Slot> slots;  // an open-addressing table, at most 4/5 full
     std::size_t used = 0;
 
     std::size_t home_of(std::uint32_t fingerprint) const;
@@ -75,9 +80,10 @@ class DedupIndex {
 
   std::size_t repeats_max_;
   std::array<Shard, 1U << kShardBits> shards_;
-  boost::unordered_flat_map<std::uint64_t, std::uint64_t> loaded_;  // a bit per partition, by pid / 64
-  std::size_t used_ = 0, stale_ = 0;                                // slots
-  std::vector<std::uint32_t> fingerprints_;                         // set by prepare()
+  // A bitmap of the partitions whose ids are in the index, in words keyed by pid / 64.
+  boost::unordered_flat_map<std::uint64_t, std::uint64_t> loaded_;
+  std::size_t used_ = 0, stale_ = 0;         // slots in use, and how many of them belong to removed messages
+  std::vector<std::uint32_t> fingerprints_;  // the fingerprints of the hashes last passed to prepare()
 };
 
 }  // namespace queen::machine

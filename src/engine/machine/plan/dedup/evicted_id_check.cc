@@ -9,8 +9,9 @@
 namespace queen::machine {
 namespace {
 
-// Returns whether an answer still holds. While its command waited for the lookup, the deduplication window
-// may have moved or grown, and more rows may have been evicted.
+// Returns whether the result of looking up a transaction id on disk still holds. While the push waited for
+// the lookup, the deduplication window may have moved or grown, and more ids may have been evicted from
+// memory.
 bool is_current(const IdAnswer& answer, std::int64_t since_us, std::int64_t evicted_before) {
   if (answer.since_us > since_us) return false;
   return answer.offset ? answer.created_at >= since_us : answer.until_us >= evicted_before;

@@ -9,17 +9,20 @@
 
 namespace queen::machine {
 
-// Not thread-safe; used only by the planner.
+// Finds pushes that duplicate a message whose transaction id has been evicted from memory. Not thread-safe;
+// used only by the planner.
 class EvictedIdCheck {
  public:
-  // `filter` must outlive this object. If it is null, no id is ruled out.
+  // `filter` tells which transaction ids cannot be among the evicted ones, and must outlive this object. If
+  // it is null, every id may be.
   explicit EvictedIdCheck(const EvictedIdFilter* filter) : filter_(filter) {}
 
-  // Sets the offset of each hash that `answers` shows to be a duplicate. For each hash that the filter cannot
-  // rule out and that has no current answer, it records a lookup.
+  // Sets the offset of each queried transaction id that `answers`, the results of earlier lookups on disk,
+  // show to be a duplicate. For each id that may have been evicted and has no current answer, it records a
+  // lookup for take_lookups().
   void find(const IdQuery& query, const IdAnswers& answers, FoundOffsets& offsets);
-  // Returns the lookups recorded since the last call. If there are any, the results of find() were
-  // incomplete, and the command must be undone.
+  // Returns the transaction ids that find() has needed looked up on disk since the last call. If there are
+  // any, the results of find() were incomplete, and the command must be undone.
   std::vector<IdLookup> take_lookups() { return std::exchange(lookups_, {}); }
 
  private:
