@@ -31,7 +31,8 @@
 
 namespace queen::store {
 
-// One changed row, which borrows its bytes. A delta in memory and the journal on disk encode it alike:
+// One row that has changed since the last checkpoint. Borrows its bytes. It has the same encoding in memory
+// and in the checkpoint file's journal:
 //
 //   | u8 table | u16 key length | u32 value length + 1, or 0 if erased | key | value | u64 checksum |
 //
@@ -44,27 +45,28 @@ struct DeltaRow {
 
   std::size_t encoded_bytes() const;
   void append_to(Bytes& out) const;
-  // Fails the reader if the row is truncated, or its table or key length is invalid.
+  // Decodes one row from `in`. Marks `in` as failed if the row is truncated, or its table or key length is
+  // invalid.
   static DeltaRow take(ByteReader& in);
 };
 
-// Takes rows in any order; of those with the same key, the last one counts. Allocates per chunk of rows. Not
-// thread-safe.
+// The rows that have changed between two checkpoints. Takes rows in any order; of those with the same key,
+// the last one counts. Allocates per chunk of rows. Not thread-safe.
 class Delta {
  public:
-  // `checksum` is verified when the delta is written.
+  // Records a row's new value. `checksum` is verified when the rows are written to the checkpoint file.
   void put(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum) {
     add({keyspace, key, value, checksum});
   }
-  // The key need not exist in the checkpoint.
+  // Records that a row is erased. The key need not exist in the checkpoint.
   void erase(Keyspace keyspace, BytesView key) { add({keyspace, key, std::nullopt, 0}); }
 
-  // Both totals include the rows that a later row with the same key replaces.
+  // count() and bytes() total all rows added, including those that a later row with the same key replaces.
   std::size_t count() const;
   std::size_t bytes() const;
 
-  // Visits the last row of each key, by table and in key order. Returns false as soon as `visit` does. Each
-  // call sorts one table at a time, with 24 bytes of memory per row.
+  // each() visits the newest row of each key, by table and in key order. Returns false as soon as `visit`
+  // does. Each call sorts one table at a time, with 24 bytes of memory per row.
   using Visit = FunctionRef<bool(const DeltaRow& row)>;
   bool each(Visit visit) const;
   // Frees every row that a later row with the same key replaces.

@@ -25,15 +25,16 @@ Error row_corruption(Keyspace keyspace, BytesView key, std::string_view what);
 struct ScanPosition {
   Keyspace keyspace{};
   Bytes after;
-  // If not 0, the scan has reached the journal of a checkpoint file, and continues below this block.
+  // If not 0, the scan has finished the tables of a checkpoint file, and continues in the file's journal with
+  // the blocks below this number.
   std::uint64_t journal_block = 0;
 };
 // Returns the start of the table that follows `keyspace`, or nullopt after the last one.
 std::optional<ScanPosition> next_table(Keyspace keyspace);
-// Result of one verification step.
+// The result of one step of verifying row checksums: how many rows were checked, and where to resume.
 struct VerifyProgress {
   std::size_t rows = 0;
-  std::optional<ScanPosition> next;  // nullopt when the scan is complete
+  std::optional<ScanPosition> next;  // where the next verification step starts; nullopt at the end
 };
 
 }  // namespace queen::store

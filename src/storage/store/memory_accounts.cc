@@ -7,7 +7,7 @@
 namespace queen::store::detail {
 namespace {
 
-// Where the rows of each table name their owner, indexed by Keyspace.
+// For each table, where its encoded rows name the tenant or partition that owns them. Indexed by Keyspace.
 constexpr auto kOwnerFields = [] {
   std::array<OwnerField, kKeyspaceCount> fields{};
   for (const AnyTable& table : kTables)
@@ -27,7 +27,8 @@ void MemoryAccounts::charge(Keyspace keyspace, BytesView key, BytesView value, s
   BytesView owner = kind == OwnerField::Kind::tenant_in_value ? value : key;
   owner.remove_prefix(std::min(offset, owner.size()));
   if (kind == OwnerField::Kind::pid) return charge(Pid{KeyReader(owner).u64()}, bytes);
-  charge(owner.substr(0, owner.find('\0')), bytes);  // a tenant is a UUID, so its name has no escapes
+  // The tenant's name ends at the first zero byte: it is a UUID, so its key encoding has no escaped zeros.
+  charge(owner.substr(0, owner.find('\0')), bytes);
 }
 
 void MemoryAccounts::add_partition(Pid pid, std::string_view tenant) {

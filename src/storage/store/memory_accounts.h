@@ -12,14 +12,16 @@
 
 namespace queen::store::detail {
 
-// Rows that belong to the node and to no tenant are charged to the default tenant. Not thread-safe.
+// Sums the memory of the store's rows by tenant. Rows that belong to no tenant are charged to the default
+// tenant. Not thread-safe.
 class MemoryAccounts {
  public:
-  // Whether charge() needs the value of a row of this table.
+  // Returns whether this table's rows name their tenant in the value, so that charge() needs more than the
+  // key.
   static bool needs_value(Keyspace keyspace);
-  // Records the tenant of a new partition. Call it before any row of the partition is charged.
+  // Records the tenant of a new partition. Call it before charging the memory of any of the partition's rows.
   void add_partition(Pid pid, std::string_view tenant);
-  // Adds `bytes`, which may be negative, to the account of the row's tenant.
+  // Adds `bytes`, which may be negative, to the memory use of the tenant that owns the row.
   void charge(Keyspace keyspace, BytesView key, BytesView value, std::int64_t bytes);
   void charge(std::string_view tenant, std::int64_t bytes);
   void charge(Pid pid, std::int64_t bytes);
@@ -42,9 +44,9 @@ class MemoryAccounts {
   void add(Accounts::value_type& owner, std::int64_t bytes);
 
   std::int64_t default_bytes_ = 0;
-  Accounts accounts_;  // of all tenants but the default one
-  // The partitions of all tenants but the default one, by pid. A deleted partition stays here until garbage
-  // collection has removed its last row.
+  Accounts accounts_;  // memory use of each tenant but the default one, by tenant name
+  // The tenant and memory use of each partition, by partition id, except for the default tenant's. A deleted
+  // partition stays here until garbage collection has removed its last row.
   IdArray<Partition> partitions_;
 };
 

@@ -20,8 +20,8 @@ struct Overlay::Write {
   std::optional<BytesView> value;  // nullopt erases the row
 };
 
-// The row changes of one entry, in the order in which they were made.
-// Owns the bytes of its writes, which never move.
+// The row changes of one log entry, in the order in which they were made. Owns their keys and values, which
+// never move.
 class Overlay::WriteSet {
  public:
   const std::pmr::deque<Write>& all() const { return writes_; }
@@ -45,11 +45,12 @@ class Overlay::WriteSet {
   std::pmr::deque<Write> writes_{&memory_};
 };
 
-// The latest write of each changed row of one keyspace. Most keyspaces are only read by key, so the rows are
-// hashed. A sorted copy is built by the first scan, and maintained until the index is empty again.
+// The latest planned write of each changed row of one table. Most tables are only read by key, so the rows
+// are hashed. A sorted copy is built by the first scan, and maintained until the index is empty again.
 class Overlay::Index {
  public:
-  // An element's write is replaced only by one with the same key.
+  // A set element that points to a row's latest write. The pointer may change in place, because it is
+  // replaced only by a write with the same key.
   struct Element {
     mutable const Write* write;
   };
@@ -75,7 +76,7 @@ class Overlay::Index {
     if (sorted_) slot->in_order->write = &write;
     return fresh ? nullptr : std::exchange(slot->write, &write);
   }
-  // Does nothing if a later write has replaced `write`.
+  // Removes `write` from the index, unless a later write to the same row has replaced it.
   void remove(const Write& write) {
     const auto slot = slots_.find(write.key);
     if (slot->write != &write) return;
@@ -94,7 +95,7 @@ class Overlay::Index {
  private:
   static constexpr std::size_t kIdleBucketsMax = 1U << 15;
   struct Slot : Element {
-    mutable Sorted::iterator in_order;  // valid while there is a sorted_
+    mutable Sorted::iterator in_order;  // this row's position in the set `sorted_`, while that set exists
   };
   struct Hash : Keys {
     std::size_t operator()(const auto& row) const { return table_hash(of(row)); }
@@ -129,8 +130,8 @@ void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
 }
 
 bool Overlay::erase(Keyspace keyspace, BytesView key) {
-  // A row that this view does not have needs no tombstone: every in-flight entry is already in the overlay,
-  // so none of them can still create the row in the base.
+  // A row that is not visible needs no tombstone. This overlay already has the writes of all unapplied log
+  // entries, so none of them can still create the row in the underlying store.
   if (!find(keyspace, key)) return false;
   add({keyspace, key, std::nullopt});
   return true;
@@ -186,7 +187,8 @@ void Overlay::rollback() {
   }
 }
 
-// Merges the changes with the base rows in key order. A change shadows the base row with the same key.
+// Merges the planned changes with the underlying store's rows in key order. A change hides the store's row
+// with the same key.
 void Overlay::scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit_row) const {
   const auto visit = [&](BytesView key, BytesView value) {
     ++operations_;
@@ -223,7 +225,8 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
   if (to < prefix) return std::nullopt;
 
   const Index::Sorted& changes = index->sorted();
-  // If `to` is past the prefix range, clamp it to the end of the range.
+  // If `to` sorts after all keys that start with `prefix`, search backwards from the end of those keys
+  // instead.
   const std::optional<Bytes> end = to.starts_with(prefix) ? std::nullopt : detail::prefix_successor(prefix);
   auto at = end ? changes.lower_bound(BytesView(*end)) : changes.upper_bound(to);
   std::optional<Row> planned;
@@ -233,7 +236,7 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
     if (change.value) planned = Row{Bytes(change.key), Bytes(*change.value)};
   }
 
-  // Step back to the last base row that is not shadowed.
+  // Step back to the last row of the underlying store that no planned change replaces or erases.
   std::optional<Row> base = base_.last_at_or_below(keyspace, prefix, to);
   while (base && index->find(base->key) != nullptr) {
     if (planned && planned->key >= base->key) return planned;

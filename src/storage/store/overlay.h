@@ -21,7 +21,8 @@
 
 namespace queen::store {
 
-// Not thread-safe. Reads see the current state of the base, which must not change while a read is running.
+// A view of the store with the writes of planned but unapplied log entries on top. Not thread-safe. Reads see
+// the current state of the underlying view, which must not change while a read is running.
 class Overlay final : public TypedOverlay {
  public:
   // `base` must outlive the overlay.
@@ -34,10 +35,11 @@ class Overlay final : public TypedOverlay {
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit_row) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // Starts the changes of `epoch`, the index of the entry being planned. It must not decrease, except after
-  // clear().
+  // Tags the following writes with `epoch`, the index of the log entry being planned. The epoch must not
+  // decrease, except after clear().
   void set_epoch(std::uint64_t epoch);
-  // Drops changes with an epoch up to `applied`, which the base now has. Rows changed again later are kept.
+  // Drops the planned writes of the log entries up to index `applied`, which the underlying store now has.
+  // Rows that later entries have changed again are kept.
   void prune(std::uint64_t applied);
   // Drops all changes. Used when the planned entries will not be applied.
   void clear();
@@ -46,14 +48,14 @@ class Overlay final : public TypedOverlay {
   void savepoint();
   // Undoes every change made since the savepoint.
   void rollback();
-  // Returns how much memory the changes since the savepoint will add to the store. Reads the base once for
-  // each changed row of an ordered table.
+  // Returns how much memory the planned changes since savepoint() will add to the store. Reads the underlying
+  // store once for each changed row that is kept as key and value bytes.
   Growth growth() const;
-  // Returns an upper bound of growth().bytes, in constant time.
+  // Returns an upper bound on the memory that the changes since savepoint() will add, in constant time.
   std::int64_t growth_bytes_max() const { return put_bytes_ + typed_growth_.bytes; }
   // Returns how many rows have been read and written, which is a deterministic measure of work.
   std::uint64_t operations() const { return operations_; }
-  // Returns the number of rows that shadow the base.
+  // Returns the number of changed rows that this overlay holds on top of the underlying store.
   std::size_t changes() const;
 
  private:
@@ -65,18 +67,20 @@ class Overlay final : public TypedOverlay {
     std::shared_ptr<WriteSet> writes;
   };
 
-  // Returns null if no row of the keyspace is changed.
+  // Returns the planned changes of one table, or null if there are none.
   const Index* changes_in(Keyspace keyspace) const;
   void add(const Write& write);
   void drop_savepoint();
 
-  std::array<std::unique_ptr<Index>, kKeyspaceCount> indexes_;  // created by the first write
-  std::vector<Epoch> epochs_;                                   // the epochs that have writes, oldest first
+  // The planned changes of each table, indexed by Keyspace; null until the table's first write.
+  std::array<std::unique_ptr<Index>, kKeyspaceCount> indexes_;
+  std::vector<Epoch> epochs_;  // the writes of each unapplied log entry that has any, oldest first
   Epoch current_;
   bool has_savepoint_ = false;
   // For each write since the savepoint, the earlier write to the same row that it replaced, or null.
   std::vector<const Write*> replaced_;
-  std::int64_t put_bytes_ = 0;  // charged for the rows put since the savepoint
+  // Memory that the rows written with put() since savepoint() will take in the store.
+  std::int64_t put_bytes_ = 0;
 };
 
 }  // namespace queen::store

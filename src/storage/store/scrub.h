@@ -9,15 +9,16 @@
 
 namespace queen::store {
 
-// Must run on the thread that uses the checkpoint file. The caller controls the rate.
+// Verifies the checksums of all rows in steps, first in the checkpoint file and then in memory. Must run on
+// the thread that uses the checkpoint file. The caller controls the rate.
 class Scrub {
  public:
-  // Both must outlive the scrub.
+  // `store` and `file` must outlive this object.
   Scrub(const SharedStore& store, CheckpointFile& file) : store_(store), file_(file) {}
 
   struct Step {
     std::size_t rows = 0;
-    bool pass_done = false;  // the next step begins another pass
+    bool pass_done = false;  // all rows on disk and in memory are verified; the next step starts over
   };
   // Verifies up to `rows_max` rows (must be positive) under one read transaction or read lock. Errc::corrupt
   // names the keyspace, key and cause; other errors mean that the file could not be read.

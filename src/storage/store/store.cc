@@ -14,12 +14,14 @@
 namespace queen::store {
 namespace {
 
-// In memory, the counters are fields of partitions and queues, so that table has no size of its own.
+// Returns whether typed_size() tracks the table. `counters` is not tracked, because in memory its rows are
+// fields of partitions and queues.
 bool has_typed_size(Keyspace keyspace) {
   return kind_of(keyspace) == TableKind::typed && keyspace != Keyspace::counters;
 }
 
-// A writer-preferring lock. libstdc++'s std::shared_mutex prefers readers, which would starve apply.
+// A writer-preferring lock. libstdc++'s std::shared_mutex prefers readers, which would starve the thread that
+// applies log entries.
 class RwLock {
  public:
   RwLock() {
@@ -38,8 +40,8 @@ class RwLock {
     check(pthread_rwlock_wrlock(&lock_));
     if (waiting_.fetch_sub(1) == 1) waiting_.notify_all();
   }
-  // Like lock(), but yields to waiting writers. Otherwise the running thread could keep reacquiring the lock
-  // before they wake up.
+  // Takes the write lock, but first lets the threads that wait in lock() go ahead. Otherwise the calling
+  // thread could keep reacquiring the lock before they wake up.
   void lock_low_priority() {
     for (int waiting = waiting_.load(); waiting != 0; waiting = waiting_.load()) waiting_.wait(waiting);
     check(pthread_rwlock_wrlock(&lock_));
@@ -48,19 +50,20 @@ class RwLock {
   void unlock() { check(pthread_rwlock_unlock(&lock_)); }
 
  private:
-  // EDEADLK means that a thread tried to lock recursively.
+  // Aborts if a pthread lock call has failed. EDEADLK means that a thread tried to lock recursively.
   static void check(int error) { INVARIANT(error == 0, "store lock failed: error {}", error); }
   pthread_rwlock_t lock_;
-  std::atomic<int> waiting_{0};  // writers in lock()
+  std::atomic<int> waiting_{0};  // number of writers that are waiting in lock()
 };
 
 }  // namespace
 
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
-  std::array<detail::KeyList, kKeyspaceCount> changed;  // keys of the pending delta
-  Delta delta;                                          // the rows of the pending delta collected so far
-  bool delta_repeats = false;                           // `delta` begins with the rows of a failed one
+  // For each table, the changed keys whose rows the checkpoint in progress has yet to copy.
+  std::array<detail::KeyList, kKeyspaceCount> changed;
+  Delta delta;                 // the changed rows that the checkpoint in progress has copied so far
+  bool delta_repeats = false;  // `delta` begins with the rows of a checkpoint that failed to be written
   std::optional<Delta> failed;
   std::uint64_t write_sum = 0;
   std::atomic<bool> delta_pending{false};
@@ -272,8 +275,8 @@ Delta Store::collect(Locked locked) {
   for (bool more = true; more;) with_lock([&] { more = collect_typed(slice_rows); });
 
   Delta out = std::exchange(state_->delta, {});
-  // A retried delta may have old and new versions of a row. Without dropping the old ones, it would grow with
-  // every failed attempt while the volume is full.
+  // After a failed checkpoint, `out` may have both the old and the new version of a row. Drop the old ones,
+  // or it would grow with every failed attempt while the volume is full.
   if (state_->delta_repeats) out.drop_replaced();
   state_->delta_pending = false;
   return out;

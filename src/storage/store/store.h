@@ -16,9 +16,10 @@
 
 namespace queen::store {
 
-// Returns the memory that a row is charged with, from the size of its key and value together.
+// Returns the memory that a row counts for in its tenant's usage. `row_bytes` is the size of key plus value.
 constexpr std::int64_t charged_bytes(std::size_t row_bytes) {
-  constexpr std::int64_t kOverheadBytes = 16;  // the checksum, and the row's slot in its block
+  // Memory per row besides key and value: its checksum and offset.
+  constexpr std::int64_t kOverheadBytes = 16;
   return static_cast<std::int64_t>(row_bytes) + kOverheadBytes;
 }
 using MemoryByTenant = std::map<std::string, std::int64_t>;
@@ -30,12 +31,13 @@ class ReadView;
 // held.
 class SharedStore {
  public:
-  // Blocks while an entry is being applied. Not recursive.
+  // Takes the read lock and returns a view that holds it. Blocks while a log entry is being applied. Not
+  // recursive.
   [[nodiscard]] ReadView read() const;
   // Takes the write lock permanently so that a corrupt store serves no more requests. The caller must not
   // hold the lock, and must terminate the process.
   void poison() const;
-  // Needs no lock.
+  // Returns the limits on the size of the store's scans and steps. Needs no lock.
   const Bounds& bounds() const { return bounds_; }
 
  private:
@@ -64,47 +66,49 @@ class Store final : public TypedTables, public SharedStore {
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
 
-  // Visits all rows of an ordered or typed keyspace as a checkpoint stores them, in key order.
+  // Visits all rows of any table in key order, encoded as a checkpoint stores them.
   void scan_stored(Keyspace keyspace, const Visit& visit) const;
   // Returns the sum of the checksums of the rows written since the last call. Replicas compare these sums to
   // detect that they have applied an entry differently.
   std::uint64_t take_write_sum();
 
-  // Bulk-loads a checkpoint row into an initially empty store without marking it dirty. Tables must come in
-  // the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not verified.
-  // Errors: corrupt (a typed row does not decode).
+  // Bulk-loads a checkpoint row into an initially empty store without marking it as changed. Tables must come
+  // in the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not
+  // verified. Errors: corrupt (a partition, cursor, append or counter does not decode).
   Status load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
-  // Builds the indexes and charges the rows. Call it once, after the last load().
+  // Builds the derived indexes and sums each tenant's memory use. Call it once, after the last load().
   void end_load();
 
   // Returns the number of rows in a table. Takes constant time, except for `counters`.
   std::size_t rows(Keyspace keyspace) const;
-  // Returns the memory allocated for an ordered table's blocks, excluding out-of-line values and allocator
-  // overhead, or what a typed table is charged with.
+  // Returns a table's memory. For a table of encoded rows that is its blocks, without separately allocated
+  // values and allocator overhead; for a table of structs, the sum of charged_bytes().
   std::size_t bytes(Keyspace keyspace) const;
 
-  // Every row is charged to its tenant as it is written, with charged_bytes(). Rows that belong to the node
-  // are charged to the default tenant. memory_of() takes constant time.
+  // Returns the memory that the tenant's rows take, in constant time: each write adds its charged_bytes().
+  // Rows that belong to no tenant count for the default tenant.
   std::int64_t memory_of(std::string_view tenant) const;
   MemoryByTenant memory_by_tenant() const;
-  // Like memory_by_tenant(), but visits every row, and charges what deleted partitions have left for garbage
-  // collection to the default tenant.
+  // Recomputes each tenant's memory use by visiting every row. Unlike memory_by_tenant(), it counts the rows
+  // that deleted partitions have left for garbage collection for the default tenant.
   MemoryByTenant count_memory() const;
 
-  // Estimates the rows of the next delta and the bytes of their keys and values, in constant time.
+  // Estimates how many rows the next checkpoint will write, and the bytes of their keys and values, in
+  // constant time.
   TableSize changes() const;
-  // Snapshots the changes so far in constant time. Call it between entries, after the previous delta has
-  // been collected.
+  // Starts a checkpoint by taking a snapshot of the changed rows, in constant time. Call it between log
+  // entries, after collect_delta() has returned the previous snapshot.
   void begin_delta();
   // Returns the changed rows as of begin_delta(). May run on any thread that does not hold the lock. Takes
   // the write lock for small batches and yields to waiting writers.
   Delta collect_delta();
-  // Combines begin_delta() and collect_delta().
+  // Returns the rows changed since the last checkpoint, by combining begin_delta() and collect_delta().
   Delta take_delta();
-  // Takes back the last delta after it failed to be written, so that the next delta includes its rows.
+  // Takes back the changed rows of a checkpoint that failed to be written, so that the next one includes
+  // them.
   void requeue_delta(Delta delta);
 
-  // Verifies up to `rows_max` rows after `from`. On Errc::corrupt, which names the
+  // Verifies the checksums of up to `rows_max` rows in memory after `from`. On Errc::corrupt, which names the
   // keyspace, key and cause, the caller must terminate the process.
   Result<VerifyProgress> verify(const ScanPosition& from, std::size_t rows_max) const;
 

@@ -81,7 +81,8 @@ std::vector<RunPosition> run_starts(const JournalRuns& runs) {
   return out;
 }
 
-// Orders the heap by table and key. If two runs have the same key, the row of the newer run comes first.
+// Orders the heap that merges the journal's sorted runs, by table and key. If two runs have the same key, the
+// row of the newer run comes first.
 struct JournalMerge::Later {
   bool operator()(const Reader* a, const Reader* b) const {
     return std::tie(a->row.keyspace, a->head, a->row.key, b) >

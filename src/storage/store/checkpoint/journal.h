@@ -15,36 +15,43 @@ namespace queen::store::detail {
 
 inline constexpr std::string_view kJournalTable = "journal";
 
-// The row of `meta` that says which journal blocks must exist. Block numbers are never reused.
+// Lists the blocks that the checkpoint file's journal must have, grouped into runs: one run holds the changed
+// rows of one checkpoint. Stored as a row of the table `meta`. Block numbers are never reused.
 struct JournalRuns {
-  std::vector<std::uint64_t> bounds{1};  // run i, from the oldest, has the blocks [bounds[i], bounds[i + 1])
+  // The journal's run i (one checkpoint's changed rows; oldest first) has the blocks [bounds[i], bounds[i +
+  // 1]).
+  std::vector<std::uint64_t> bounds{1};
 
   std::size_t count() const { return bounds.size() - 1; }
   std::uint64_t first_block() const { return bounds.front(); }
   std::uint64_t end_block() const { return bounds.back(); }
-  // Forgets the blocks below `block`, which is in [first_block(), end_block()].
+  // Removes the journal blocks below number `block` from the list. `block` is in [first_block(),
+  // end_block()].
   void drop_before(std::uint64_t block);
-  // check_count() and decode() fail with Errc::corrupt.
+  // check_count() checks that the journal has as many blocks as this list names. It and decode() fail with
+  // Errc::corrupt.
   Status check_count(std::uint64_t blocks_found) const;
   static Result<JournalRuns> decode(BytesView bytes);
   Bytes encode() const;
 };
 
 Bytes journal_key(std::uint64_t block);
-// Returns the encoded rows of a stored block. Errors: corrupt (it is missing, damaged, or was written under
-// another number).
+// Verifies a journal block's checksum and returns its encoded rows. Errors: corrupt (the block is missing,
+// damaged, or was written under another number).
 Result<BytesView> open_journal_block(std::uint64_t block, std::optional<BytesView> stored);
 
-// Cuts a run into blocks of `block_bytes` at most. A larger row gets a block of its own.
+// Packs one checkpoint's changed rows into numbered journal blocks of at most `block_bytes`. A larger row
+// gets a block of its own.
 class JournalWriter {
  public:
   using PutBlock = std::function<void(std::uint64_t block, BytesView stored)>;
   JournalWriter(std::uint64_t first_block, std::size_t block_bytes, PutBlock put)
       : block_(first_block), block_bytes_(block_bytes), put_(std::move(put)) {}
 
-  // Rows must ascend by table and key.
+  // Appends a row to the current journal block, or to a new one if it does not fit. Rows must ascend by table
+  // and key.
   void add(const DeltaRow& row);
-  // Ends the current block, if it has rows. Returns the number of the next one.
+  // Writes out the current journal block, if it has rows. Returns the number of the next block.
   std::uint64_t flush();
 
  private:
@@ -54,37 +61,39 @@ class JournalWriter {
   Bytes rows_;
 };
 
-// What is left to read of a run.
+// The unread remainder of one run of the journal (one checkpoint's sorted rows), as a range of blocks.
 struct RunPosition {
   std::uint64_t block = 0, end_block = 0;
-  std::size_t offset = 0;  // in `block`
+  std::size_t offset = 0;  // byte position of the next row within `block`
 };
 std::vector<RunPosition> run_starts(const JournalRuns& runs);
 
-// Reads runs as one sequence, by table and key, with only the newest row of each key. Verifies every block
-// and every row that it returns, and copies neither.
+// Merges the journal's sorted runs, one per checkpoint, into one sequence by table and key, with only the
+// newest row of each key. Verifies every block and every row that it returns, and copies neither.
 class JournalMerge {
  public:
-  // The bytes must stay valid as long as the merge. nullopt means that there is no such block.
+  // Returns the stored bytes of a journal block, or nullopt if there is no such block. The bytes must stay
+  // valid as long as the JournalMerge exists.
   using GetBlock = std::function<std::optional<BytesView>(std::uint64_t block)>;
-  // `runs` begins with the oldest.
+  // Starts merging the journal's sorted runs from the positions `runs`, which are listed oldest first.
   JournalMerge(const std::vector<RunPosition>& runs, GetBlock get);
   JournalMerge(const JournalMerge&) = delete;
   JournalMerge& operator=(const JournalMerge&) = delete;
 
-  // Valid until next(). Null at the end, and once status() is Errc::corrupt.
+  // Returns the current row of the merge, valid until next(). Returns null at the end, and once status() is
+  // Errc::corrupt.
   const DeltaRow* row() const { return heap_.empty() || !status_ ? nullptr : &heap_.front()->row; }
-  // Requires a row().
+  // Advances to the next key. row() must not be null.
   void next();
   const Status& status() const { return status_; }
-  // Returns how far each run has been read. A new merge created from the result continues with the current
-  // row().
+  // Returns how far each sorted run of the journal has been read. A new JournalMerge created from the result
+  // continues with the current row().
   std::vector<RunPosition> positions() const;
 
  private:
   struct Reader {
-    RunPosition at;  // where `row` is
-    BytesView rows;  // the rows of block `at.block`; empty until it is read
+    RunPosition at;  // the journal block and byte offset of this reader's current row
+    BytesView rows;  // the encoded rows of the current journal block; empty until that block is read
     DeltaRow row;
     KeyHead head;
   };
@@ -94,7 +103,8 @@ class JournalMerge {
 
   const GetBlock get_;
   std::vector<Reader> readers_;
-  std::vector<Reader*> heap_;  // the readers that have a current row
+  // Heap of the journal readers that still have a row, with the lowest table and key on top.
+  std::vector<Reader*> heap_;
   Status status_;
 };
 

@@ -55,10 +55,10 @@ BOOST_DESCRIBE_STRUCT(Meta, (), (free_pages, main, last_page, transaction))
 
 struct Node {
   std::uint16_t flags = 0;
-  std::uint64_t child = 0;  // branch nodes only
+  std::uint64_t child = 0;  // page number of the child; set only in the nodes of a B-tree's branch pages
   BytesView key;
-  std::uint64_t data_bytes = 0;  // leaf nodes only
-  BytesView data;                // the inline value, or an overflow page number
+  std::uint64_t data_bytes = 0;  // size of the value; set only in the nodes of a B-tree's leaf pages
+  BytesView data;                // the LMDB node's value, or the number of the overflow page that holds it
 };
 
 // The kind of values that a B-tree holds.
@@ -67,7 +67,7 @@ enum class TreeKind : std::uint8_t { rows, trees, free_pages };
 struct NamedTree {
   Bytes name;
   Tree tree;
-  std::uint64_t page = 0;  // the page that holds the tree's header
+  std::uint64_t page = 0;  // the LMDB page that holds this B-tree's header
 
   std::ptrdiff_t rank() const {
     const auto keyspace = keyspace_named(name);
@@ -88,7 +88,8 @@ class FileChecker {
 
  private:
   Error corruption(std::string_view cause, int sys_errno = 0) const {
-    // Print the table name only if it is valid.
+    // The name of the current table comes from a possibly damaged file, so print it only if it is a known
+    // one.
     const std::string where = keyspace_named(table_) ? " (in table " + table_ + ")" : "";
     return {Errc::corrupt, fmt::format("{} cannot be opened: {}{}", path_, cause, where), sys_errno};
   }
@@ -113,15 +114,15 @@ class FileChecker {
   Status report(Status found, std::uint64_t page);
 
   std::string path_;
-  LmdbVisitor* visitor_;               // if null, the first error stops the walk
-  Bytes table_;                        // current table
-  std::uint64_t errors_reported_ = 0;  // errors passed to the visitor
+  LmdbVisitor* visitor_;               // receives rows and errors; if null, the first error stops the check
+  Bytes table_;                        // name of the LMDB table being checked
+  std::uint64_t errors_reported_ = 0;  // how many corruption errors were passed to `visitor_`
   int fd_ = -1;
   std::uint64_t file_bytes_ = 0;
   std::uint64_t page_bytes_ = 0;
   std::uint64_t last_page_ = 0;
-  Bytes last_key_;   // last key seen in the current tree
-  Bytes lower_key_;  // lower bound for subsequent keys
+  Bytes last_key_;   // last key seen in the B-tree being checked
+  Bytes lower_key_;  // the B-tree's latest separator key, a lower bound for all keys that follow
   std::vector<NamedTree> tables_;
   std::vector<bool> seen_;
   std::vector<std::uint64_t> free_;
@@ -164,7 +165,7 @@ Result<Meta> FileChecker::read_meta(std::uint64_t page) {
   if (version != kDataVersion)
     return corruption(fmt::format("LMDB data version {} is not {}", version, kDataVersion));
 
-  reader.take(16);  // address and size of the map
+  reader.take(16);  // skip the address and size of the memory map in LMDB's meta page
   const auto out = wire::BinaryReader<>(reader.rest()).next<Meta>();
   if (out.free_pages.flags != kIntegerKey || out.main.flags != 0)
     return corruption(fmt::format("meta page {} is damaged: flags {:#x} and {:#x}", page,
@@ -197,7 +198,7 @@ Result<Meta> FileChecker::newest_meta() {
   return newest;
 }
 
-// Marks pages as visited. A second visit indicates a cycle or a cross-link.
+// Marks LMDB pages as visited. Fails on a second visit, which indicates a cycle or a page with two parents.
 Status FileChecker::claim(std::uint64_t first, std::uint64_t pages) {
   if (first < 2 || first > last_page_ || pages == 0 || pages > last_page_ - first + 1)
     return corruption(fmt::format("page {} is outside of its {} pages", first, last_page_ + 1));
@@ -247,7 +248,7 @@ Result<Node> FileChecker::read_node(BytesView page, std::size_t index, bool leaf
   return out;
 }
 
-// Reads the value, following overflow pages.
+// Reads the value of an LMDB leaf node, from overflow pages if it is not stored inline.
 Result<Bytes> FileChecker::value_of(const Node& node, TreeKind kind) {
   if ((node.flags & kNodeBig) == 0) return Bytes(node.data);
 
@@ -301,10 +302,12 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t pag
   return {};
 }
 
-// A separator must be greater than all preceding keys and at most the first key of its subtree. A bad one
-// does not affect loading, but would send a later write to the wrong page.
+// Checks a separator key of a B-tree branch page: it must be greater than all preceding keys and at most the
+// first key of its subtree. A bad one does not affect loading, but would send a later write to the wrong
+// page.
 bool FileChecker::separates(BytesView key, TreeKind kind) {
-  if (kind == TreeKind::free_pages) return true;  // keys are integers; see check_free_pages()
+  // The keys of LMDB's tree of free pages are integers and do not sort as bytes; see check_free_pages().
+  if (kind == TreeKind::free_pages) return true;
   if (key <= last_key_ || key < lower_key_) return false;
   lower_key_.assign(key);
   return true;

@@ -60,7 +60,8 @@ std::optional<BytesView> file_meta(LmdbTxn& txn, BytesView key) {
   return txn.require(row) ? std::optional(row->value) : std::nullopt;
 }
 
-// Reads a number from the file's own rows of `meta`. Returns 0 if there is no such row.
+// Reads a number that describes the checkpoint file, such as its format or a table's row count, from the
+// table `meta`. Returns 0 if there is no such row.
 std::uint64_t file_number(LmdbTxn& txn, BytesView key) {
   const auto value = file_meta(txn, key);
   if (!value) return 0;
@@ -80,8 +81,9 @@ TableSize size_of_tables(LmdbTxn& txn) {
   return out;
 }
 
-// Reads the list of journal runs. Fails the transaction if the file has another format, or if the journal
-// does not have as many blocks as the list says.
+// Reads the list of the journal's runs (the blocks of each checkpoint that is in the journal). Fails the
+// transaction if the file has another format, or if the journal does not have as many blocks as the list
+// says.
 JournalRuns read_runs(LmdbTxn& txn) {
   const std::uint64_t format = file_number(txn, kMetaStoreFormat);
   if (format != 0 || size_of_tables(txn).rows != 0) txn.require(check_store_format(format, txn.path()));
@@ -94,7 +96,7 @@ JournalRuns read_runs(LmdbTxn& txn) {
   return runs;
 }
 
-// Writes the format version and an empty list of runs, if the file is new.
+// Initialises a new checkpoint file with the format version and an empty journal. Does nothing otherwise.
 void write_format(LmdbTxn& txn) {
   if (file_number(txn, kMetaStoreFormat) != 0) return;
   put_file_meta(txn, kMetaStoreFormat, encode_meta_u64(kStoreFormat));
@@ -116,7 +118,7 @@ JournalMerge::GetBlock blocks_of(LmdbTable& journal) {
   return [&journal](std::uint64_t block) { return journal.get(journal_key(block)); };
 }
 
-// Applies rows, which ascend by table and key, to the tables.
+// Writes and erases rows in the LMDB tables of the checkpoint file. The rows must ascend by table and key.
 class TableWriter {
  public:
   explicit TableWriter(LmdbTxn& txn) : txn_(txn) {}
@@ -134,7 +136,8 @@ class TableWriter {
       table_->erase(row.key);
   }
 
-  // Adjusts the recorded row count by the net change. Storing LMDB's own count would hide a lost row.
+  // Adjusts the row count that the file records for the table just written, by the net number of rows added.
+  // Storing LMDB's own count instead would hide a lost row.
   void finish() {
     if (!table_) return;
     const std::uint64_t rows = table_->size().rows;
@@ -150,10 +153,12 @@ class TableWriter {
   std::uint64_t rows_before_ = 0;
 };
 
-// Tries to write the delta directly to the tables. Returns false, and abandons the transaction, if the delta
-// belongs in the journal: because the journal is not empty, or because the rows touch too many pages.
+// Tries to write a checkpoint's changed rows directly to the LMDB tables. Returns false, and abandons the
+// transaction, if they must be appended to the file's journal instead: because the journal is not empty, or
+// because the rows touch too many pages.
 bool write_to_tables(LmdbTxn& txn, const Delta& delta, std::uint64_t slack_bytes) {
-  // The journal overrides the tables, so its older rows would hide rows that were written directly.
+  // Write directly to the tables only if the journal is empty: its rows override the tables, so older rows in
+  // it would hide the new ones.
   bool direct = read_runs(txn).count() == 0;
   write_format(txn);
 
@@ -196,12 +201,14 @@ void write_to_journal(LmdbTxn& txn, const Delta& delta) {
   put_file_meta(txn, kMetaJournal, runs.encode());
 }
 
-// A fold first applies all of its runs to the tables and then drops them, oldest first. Applying a run twice
-// changes nothing, so every transaction leaves the same state, and this progress need not survive a crash.
+// The progress of a fold, which moves the journal's rows into the tables. It first writes all the rows to the
+// tables and then drops the journal's blocks, oldest first. Writing a row twice changes nothing, so every
+// transaction leaves the same state, and this progress need not survive a crash.
 struct FoldProgress {
   std::vector<RunPosition> unapplied;
   std::uint64_t end_block = 0;
-  // How many more bytes of deltas may be written before each write has to do a share of the fold.
+  // How many more bytes checkpoints may write before each of them must also do a share of the fold, which
+  // moves the journal into the tables.
   std::uint64_t headroom_bytes = 0;
   bool done = false;
 
@@ -229,7 +236,8 @@ struct FoldProgress {
   }
 };
 
-// Reads the rows of one table, merged with the journal, over several transactions.
+// Reads the rows of one table of the checkpoint file, with the journal's newer rows applied, over several
+// LMDB transactions.
 class TableScan {
  public:
   TableScan(Keyspace keyspace, std::vector<RunPosition>& runs, const CheckpointFile::RowVisitor& visit)
@@ -264,7 +272,8 @@ class TableScan {
   }
 
  private:
-  // Returns nullopt for a row that is not part of the state.
+  // Verifies a stored row's key order and checksum, and returns its value. Returns nullopt after an error,
+  // and for a row that only describes the checkpoint file.
   std::optional<StoredValue> check(LmdbTxn& txn, const LmdbTable::Item& item) {
     txn.require(order_.next(keyspace_, item.key));
     const auto row = decode_stored(keyspace_, item.key, item.value);
@@ -283,7 +292,8 @@ class TableScan {
 
 VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::size_t rows_max) {
   LmdbTable table(txn, name_of(from.keyspace));
-  // LMDB's count of `meta` includes the file's own rows.
+  // Compare the table's size with its recorded row count. `meta` is exempt, because its size includes the
+  // rows that describe the file, which are not recorded.
   if (from.keyspace != Keyspace::meta) require_row_count(txn, from.keyspace, table.size().rows);
 
   KeyOrderChecker order(from.after);
@@ -294,7 +304,7 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
     if (++rows == rows_max) return {rows, ScanPosition{from.keyspace, Bytes(item->key)}};
   }
 
-  // The journal is verified after the last table.
+  // After the last table, the scan continues with the checkpoint file's journal.
   const ScanPosition journal{.keyspace = {}, .after = {}, .journal_block = read_runs(txn).end_block()};
   return {rows, next_table(from.keyspace).value_or(journal)};
 }
@@ -304,7 +314,7 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
 VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::size_t blocks_max) {
   const JournalRuns runs = read_runs(txn);
   const std::uint64_t first = runs.first_block();
-  below = std::min(below, runs.end_block());  // the numbers start again when the file is rewritten
+  below = std::min(below, runs.end_block());  // journal block numbers restart when the file is rewritten
   LmdbTable journal(txn, kJournalTable);
   VerifyProgress out;
   for (; below > first && out.rows < blocks_max && txn.ok(); --below, ++out.rows) {
@@ -359,16 +369,17 @@ Status LmdbCheckpoint::write(const Delta& delta) {
   return file_.write(delta.bytes(), [&](LmdbTxn& txn) { write_to_journal(txn, delta); });
 }
 
-// Bounds the journal if deltas arrive faster than fold() is called. A fold touches about three times the
-// bytes of its runs: to read them, to write the tables and to drop them.
+// Advances the fold, which moves the journal into the tables, so that the journal stays bounded if
+// checkpoints arrive faster than fold() is called. A fold touches about three times the bytes that it moves:
+// to read them, to write the tables and to drop them.
 Status LmdbCheckpoint::keep_fold_ahead(std::uint64_t delta_bytes) {
   if (!fold_) return {};
   fold_->headroom_bytes -= std::min(fold_->headroom_bytes, delta_bytes);
   if (fold_->headroom_bytes > 0) return {};
   for (std::uint64_t bytes = 0; fold_ && bytes < 8 * delta_bytes; bytes += limits_.step_bytes) {
     const auto stepped = fold(Fold::if_due);
-    // A full volume stops only the fold. The delta may still fit, and log files can be freed only after a
-    // checkpoint.
+    // If the volume is too full to move the journal into the tables, still try the checkpoint. Its rows may
+    // fit, and log files can be freed only after a checkpoint.
     if (!stepped) return stepped.error().code == Errc::full ? Status() : Status(stepped.error());
   }
   return {};
@@ -413,7 +424,7 @@ Status LmdbCheckpoint::rewrite() {
   });
 }
 
-// Each step uses a new transaction, because a long-lived reader would prevent page reuse.
+// Each call uses a new LMDB transaction, because a long-lived reader would keep LMDB from reusing pages.
 Result<VerifyProgress> LmdbCheckpoint::verify(const ScanPosition& from, std::size_t rows_max) {
   VerifyProgress out;
   const Status read = file_.read([&](LmdbTxn& txn) {

@@ -20,25 +20,27 @@ struct MapSizePolicy {
   // The initial size of LMDB's memory map. It is modest because each Raft group has its own map, and some
   // arm64 kernels give a process only 512 GiB of addresses.
   std::uint64_t bytes = std::uint64_t{2} << 30;
-  bool grows = true;  // grow to four times the used size when more than half full
+  bool grows = true;  // whether LMDB's map grows to four times the used size when over half full
 };
 
 struct JournalLimits {
-  // A delta goes to the journal if writing it to the tables would change more bytes of pages than twice its
-  // own size plus this slack.
+  // A checkpoint's changed rows are appended to the file's journal if writing them to the tables would change
+  // more bytes of pages than twice their own size plus this slack.
   std::uint64_t slack_bytes = 1 << 20;
-  // A fold is due when the journal is at least as large as the tables and as `fold_bytes_min`, or when it has
-  // `fold_runs` runs.
+  // The checkpoint file's journal is folded (moved) into the tables when it is at least as large as the
+  // tables and as `fold_bytes_min`, or when it holds `fold_runs` checkpoints.
   std::uint64_t fold_bytes_min = 32 << 20;
   std::size_t fold_runs = 128;
-  // How many bytes one transaction of a fold or a scan reads and changes. Must be positive.
+  // How many bytes one LMDB transaction reads and changes while the checkpoint file is scanned or its journal
+  // is moved into the tables. Must be positive.
   std::uint64_t step_bytes = 8 << 20;
 };
 
 Result<std::unique_ptr<CheckpointFile>> open_lmdb(const std::string& directory, MapSizePolicy policy,
                                                   Logger log, JournalLimits limits = {});
 
-// These fail with Errc::corrupt. `format` is 0 for a file that has rows and no format.
+// These compare a checkpoint file's format version, or a table's row count, with the expected one, and fail
+// with Errc::corrupt. `format` is 0 for a file that has rows and no format version.
 Status check_store_format(std::uint64_t format, const std::string& path);
 Status check_row_count(Keyspace keyspace, std::uint64_t recorded, std::uint64_t found);
 
@@ -52,7 +54,8 @@ struct StoredValue {
 // Splits `stored` into value and checksum and verifies it. Errors: corrupt (names the keyspace and key).
 Result<StoredValue> decode_stored(Keyspace keyspace, BytesView key, BytesView stored);
 
-// Returns true for `meta` rows that describe the file and are not loaded into the store.
+// Returns true for the rows of the table `meta` that describe the checkpoint file itself (format, journal and
+// row counts). They are not loaded into the store.
 bool is_file_metadata(Keyspace keyspace, BytesView key);
 
 // Checks that the keys of a table have valid lengths and strictly ascend. Errors: corrupt.

@@ -48,7 +48,7 @@ Errc code_of(int code) {
   }
 }
 
-// Rounds a map size up to a multiple of 64 KiB.
+// Rounds the size of LMDB's memory map up to a multiple of 64 KiB.
 std::uint64_t rounded_map(std::uint64_t bytes) {
   return (bytes + kMapRoundBytes - 1) / kMapRoundBytes * kMapRoundBytes;
 }
@@ -129,9 +129,9 @@ TableSize LmdbTable::size() {
   return {stats.ms_entries, (stats.ms_leaf_pages + stats.ms_overflow_pages) * stats.ms_psize};
 }
 
-// Estimates the cost of moving on to change `key`. LMDB copies each page that it changes, but does not report
-// how many. So the unchanged rows between the previous change and `key` are counted as copied, up to one
-// page.
+// Adds to the estimate of the bytes that this transaction dirties, before `key` is changed. LMDB copies each
+// page that it changes, but does not report how many. So the unchanged rows between the previously changed
+// key and `key` are counted as copied, up to one page.
 void LmdbTable::count_gap(BytesView key) {
   if (!std::exchange(changed_, true)) return;
   std::uint64_t gap = 0;
@@ -192,7 +192,8 @@ Status LmdbFile::open_env() {
   if (code == 0) code = mdb_env_set_mapsize(raw, map_bytes_.load());
   if (code == 0) code = mdb_env_set_maxdbs(raw, kTablesMax);
   if (code == 0) code = mdb_env_set_maxreaders(raw, kReadersMax);
-  // Every commit syncs data before the meta page that names it. MDB_NOTLS: transactions move between threads.
+  // With LMDB's default flags, a commit syncs the data before the meta page that refers to it. MDB_NOTLS lets
+  // transactions move between threads.
   if (code == 0) code = mdb_env_open(raw, directory_.c_str(), MDB_NOTLS, 0640);
   if (code == 0) return {};
   env_.reset();
@@ -200,8 +201,8 @@ Status LmdbFile::open_env() {
                std::max(code, 0)};
 }
 
-// Fails if the file was deleted or replaced while closed: a delta written to a new or older file would pass
-// for a complete checkpoint. Errors: busy (no descriptors), unavailable.
+// Reopens the LMDB file. Fails if it was deleted or replaced while closed: changed rows written to a new or
+// older file would pass for a complete checkpoint. Errors: busy (no file descriptors), unavailable.
 Status LmdbFile::reopen() {
   const auto exists = checkpoint_exists(directory_);
   if (!exists) return exists.error();
@@ -227,7 +228,8 @@ Status LmdbFile::reopen() {
 Status LmdbFile::replace(FunctionRef<Status(const std::string&, MapSizePolicy, const Logger&)> make) {
   const std::string staging = directory_ + "/rewrite";
   std::error_code error;
-  std::filesystem::remove_all(staging, error);  // left by a crash during an earlier call
+  // Remove any temporary directory that a crash left while the file was being replaced.
+  std::filesystem::remove_all(staging, error);
   const auto failed = [&] {
     return Error{code_of(error.value()), fmt::format("replacing {}: {}", path_, error.message()),
                  error.value()};
@@ -252,8 +254,8 @@ Status LmdbFile::read(Body body) {
 }
 
 Status LmdbFile::write(std::uint64_t added_bytes, Body body) {
-  // Grow the map for the worst case: every existing page is copied once, and the new pages are only half
-  // full.
+  // Grow LMDB's memory map for the write's worst case: every existing page is copied once, and the new pages
+  // are only half full.
   grow_map(2 * used_bytes_.load() + 3 * added_bytes);
   for (int tries = 0;; ++tries) {
     LmdbTxn txn(path_, page_bytes_);
@@ -289,7 +291,8 @@ void LmdbFile::release_memory(const LmdbTxn& txn) {
   if (touched_bytes_ > kMappedBytesMax) remap(map_bytes_.load());
 }
 
-// A failure leaves LMDB without a map, so the next transaction has to reopen the file.
+// Maps the LMDB file again with the size `bytes`, and returns LMDB's error code. A failure leaves LMDB
+// without a map, so the next transaction has to reopen the file.
 int LmdbFile::remap(std::uint64_t bytes) {
   touched_bytes_ = 0;
   const int code = env_ ? mdb_env_set_mapsize(env_.get(), bytes) : 0;
@@ -300,7 +303,8 @@ int LmdbFile::remap(std::uint64_t bytes) {
   return code;
 }
 
-// Returns whether the map has grown. A failure is only logged, because the write may still fit.
+// Grows LMDB's memory map if it is smaller than `need` bytes, and returns whether it has grown. A failure is
+// only logged, because the write may still fit.
 bool LmdbFile::grow_map(std::uint64_t need) {
   if (!policy_.grows || need <= map_bytes_.load()) return false;
   const std::uint64_t bytes = rounded_map(need * 2);

@@ -14,14 +14,16 @@
 
 namespace queen::store::detail {
 
-// Errors are sticky: after the first one, reads find nothing, writes do nothing, and nothing is committed.
+// An LMDB transaction with sticky errors: after the first one, reads find nothing, writes do nothing, and
+// nothing is committed.
 class LmdbTxn {
  public:
   bool ok() const { return status_.has_value(); }
   void fail(Error error) {
     if (ok()) status_ = std::move(error);
   }
-  // Fails with the error of `result`, if it has one. Returns ok().
+  // Fails the transaction with the error of `result`, if it has one. Returns whether the transaction is still
+  // free of errors.
   template <class T>
   bool require(const Result<T>& result) {
     if (!result) fail(result.error());
@@ -39,7 +41,8 @@ class LmdbTxn {
   friend class LmdbFile;
   friend class LmdbTable;
   LmdbTxn(const std::string& path, std::uint64_t page_bytes) : path_(path), page_bytes_(page_bytes) {}
-  // Both return whether `code` is 0. For found(), MDB_NOTFOUND is not an error.
+  // check() and found() return whether the LMDB result `code` is 0, and otherwise fail the transaction. For
+  // found(), MDB_NOTFOUND is not a failure.
   bool check(int code, std::string_view doing);
   bool found(int code) { return code != MDB_NOTFOUND && check(code, "reading"); }
 
@@ -51,8 +54,8 @@ class LmdbTxn {
   std::uint64_t read_bytes_ = 0, dirty_bytes_ = 0;
 };
 
-// A cursor in a named table. A table that does not exist reads as empty. The cursor must not outlive the
-// transaction. The bytes that it returns are valid until the transaction ends or the table changes.
+// An LMDB cursor in a named table. A table that does not exist reads as empty. The cursor must not outlive
+// the transaction. The bytes that it returns are valid until the transaction ends or the table changes.
 class LmdbTable {
  public:
   enum class Create : bool { no, yes };
@@ -71,8 +74,9 @@ class LmdbTable {
   // Returns the number of rows in the table, and the bytes of the pages that hold them.
   TableSize size();
 
-  // Call put() and erase() in ascending key order, or LmdbTxn::touched_bytes() misjudges their cost. put()
-  // requires Create::yes, and stores `value` followed by `suffix`. The key of erase() need not exist.
+  // put() stores `value` followed by `suffix` under `key`, and requires Create::yes. The key of erase() need
+  // not exist. Call both in ascending key order, or LmdbTxn::touched_bytes() misjudges how many pages they
+  // change.
   void put(BytesView key, BytesView value, BytesView suffix = {});
   void erase(BytesView key);
 
@@ -85,21 +89,23 @@ class LmdbTable {
   LmdbTxn& txn_;
   MDB_dbi dbi_ = 0;
   MDB_cursor* cursor_ = nullptr;
-  bool changed_ = false;  // the cursor is at the last change
+  bool changed_ = false;  // whether the LMDB cursor stands at the key that was last written or erased
 };
 
-// Not thread-safe, except for usage().
+// An LMDB file whose memory map grows as needed. Not thread-safe, except for usage().
 class LmdbFile {
  public:
   LmdbFile(std::string directory, MapSizePolicy policy, Logger log);
-  // Call it once, first. See open_lmdb_checkpoint().
+  // Validates and opens the LMDB file, or creates it; see open_lmdb_checkpoint(). Call it once, before the
+  // other methods.
   Status open();
 
-  // These run `body` in a transaction and return its error: one of `body`, full (map or volume), corrupt,
-  // busy (no descriptors to reopen the file) or unavailable. They must not nest.
+  // read() and write() run `body` in an LMDB transaction and return its error: one that `body` has set, full
+  // (map or volume), corrupt, busy (no descriptors to reopen the file) or unavailable. They must not nest.
   using Body = FunctionRef<void(LmdbTxn& txn)>;
   Status read(Body body);
-  // Durable on return. `added_bytes` is an estimate; if the map is too small, `body` runs again.
+  // Runs `body` in a write transaction that is durable on return. `added_bytes` estimates what it adds; if
+  // LMDB's memory map turns out too small, the map grows and `body` runs again.
   Status write(std::uint64_t added_bytes, Body body);
 
   // Calls `make` to create and close a file in a new directory, and then renames that file over this one.
@@ -122,12 +128,13 @@ class LmdbFile {
   const std::string directory_, path_;
   const MapSizePolicy policy_;
   Logger log_;
-  std::unique_ptr<MDB_env, void (*)(MDB_env*)> env_{nullptr, mdb_env_close};  // null while it is closed
-  bool nearly_full_ = false;                                                  // the warning was logged
+  // LMDB's handle of the file; null while the file is closed.
+  std::unique_ptr<MDB_env, void (*)(MDB_env*)> env_{nullptr, mdb_env_close};
+  bool nearly_full_ = false;       // whether the warning that LMDB's map is nearly full has been logged
   bool renamed_ = false;           // replace() has renamed the file, but not synced the directory
   std::uint64_t transaction_ = 0;  // id of the last committed transaction
   std::uint64_t page_bytes_ = 0;
-  std::uint64_t touched_bytes_ = 0;  // since the file was mapped
+  std::uint64_t touched_bytes_ = 0;  // estimate of the bytes read or changed since the file was last mapped
   std::atomic<std::uint64_t> used_bytes_{0}, map_bytes_{0};
 };
 

@@ -14,7 +14,8 @@ class BatchLoader {
  public:
   BatchLoader(Store& store, Pool* pool) : store_(store), pool_(pool) {}
 
-  // Copies a typed row into the open batch. May return the error of a row that was added earlier.
+  // Copies a checkpoint row (a partition, cursor, append or counter) into the batch that will be decoded
+  // next. May return the error of a row that was added earlier.
   Status add(Keyspace keyspace, BytesView key, BytesView value) {
     const std::size_t bytes = key.size() + value.size();
     if (!open_.takes(keyspace, bytes)) {
@@ -25,16 +26,19 @@ class BatchLoader {
     return {};
   }
 
-  // Waits for all rows, and returns the first error. Call it before the destructor.
+  // Waits until all rows are in the store, and returns the first error. Call it before the destructor.
   Status finish() { return submit(0); }
 
  private:
-  // Small enough to stay in the cache of a core from decoding to adding.
+  // The size of a batch of checkpoint rows: small enough to stay in one core's cache while the rows are
+  // decoded and added to the store.
   static constexpr std::size_t kBatchBytes = 128 << 10;
-  static constexpr std::size_t kBatchesMax = 16;  // submitted and not yet added
+  // The most batches of checkpoint rows that may wait to be decoded and added to the store.
+  static constexpr std::size_t kBatchesMax = 16;
 
   struct Batch {
-    std::vector<char> bytes;  // never grows beyond its capacity, because `rows` borrow from it
+    // The keys and values of the batch's rows. Never reallocated, because `rows` point into it.
+    std::vector<char> bytes;
     std::vector<DeltaRow> rows;
 
     bool takes(Keyspace keyspace, std::size_t row_bytes) const {
@@ -46,7 +50,8 @@ class BatchLoader {
     }
   };
 
-  // Submits the open batch, and waits until at most `pending_max` submitted batches have yet to be added.
+  // Submits the current batch of checkpoint rows for decoding, and waits until at most `pending_max`
+  // submitted batches have yet to be added to the store.
   Status submit(std::size_t pending_max) {
     if (!open_.rows.empty()) {
       auto task = [this, batch = std::exchange(open_, {}), number = submitted_++] { load(batch, number); };
@@ -60,8 +65,8 @@ class BatchLoader {
     return status_;
   }
 
-  // Decodes a batch, waits until all earlier batches have been added, and adds it. The wait cannot deadlock:
-  // the pool starts tasks in order, so the earlier ones are already running.
+  // Decodes a batch of checkpoint rows, waits until all earlier batches are in the store, and adds it. The
+  // wait cannot deadlock: the thread pool starts tasks in order, so the earlier ones are already running.
   void load(const Batch& batch, std::size_t number) {
     auto add_rows = store_.decode_typed(batch.rows);
     MutexLock lock(mutex_);

@@ -17,7 +17,8 @@
 namespace queen::store {
 namespace {
 
-// The journal blocks that walk_lmdb_file() has found. A damaged block hides only its own rows.
+// Collects the blocks of the checkpoint file's journal that walk_lmdb_file() finds. A damaged block is left
+// out, and the rows of the others stay readable.
 class FoundJournal {
  public:
   void set_runs(BytesView value) { runs_ = detail::JournalRuns::decode(value); }
@@ -40,7 +41,8 @@ class FoundJournal {
     return {};
   }
 
-  // Call these after the last add().
+  // Returns a reader of the newest row of each key in the journal blocks found. Call it and check_count()
+  // after the last add().
   detail::JournalMerge& merge() {
     if (!merge_)
       merge_ = std::make_unique<detail::JournalMerge>(
@@ -56,7 +58,8 @@ class FoundJournal {
   Result<detail::JournalRuns> runs_ = detail::JournalRuns::decode({});
   std::uint64_t count_ = 0;
   std::map<std::uint64_t, Bytes> blocks_;
-  std::vector<detail::RunPosition> pieces_;  // the runs, split where a damaged block is left out
+  // The ranges of intact journal blocks, split at each checkpoint's first block and at damaged blocks.
+  std::vector<detail::RunPosition> pieces_;
   std::unique_ptr<detail::JournalMerge> merge_;
 };
 
@@ -99,7 +102,8 @@ class RowChecker final : public detail::LmdbVisitor {
     return {};
   }
 
-  // Runs the checks that need the whole file.
+  // Runs the checks that need the whole checkpoint file: the rest of the journal, the format and the row
+  // counts.
   void finish() {
     while (journal_.merge().row() != nullptr) pass_journal_row();
     add_journal(journal_.merge().status());
@@ -117,8 +121,8 @@ class RowChecker final : public detail::LmdbVisitor {
     if (!found.of_file) ++info.rows[static_cast<std::size_t>(found.keyspace)];
     const auto fits = check_row(found.keyspace, found.key, found.value);
     if (fits) return good_row_(found);
-    // A boot decodes every typed row, so an invalid one stops it. Rows of ordered tables are decoded only on
-    // use.
+    // A boot decodes every row of the typed tables (partitions, cursors, appends and counters), so an invalid
+    // one stops it. Rows of the other tables are decoded only on use.
     add_row(FindingKind::invalid_row,
             kind_of(found.keyspace) == TableKind::typed ? Boot::refused : Boot::starts, found.keyspace,
             found.key, row_corruption(found.keyspace, found.key, fits.error().what).what);
@@ -130,8 +134,8 @@ class RowChecker final : public detail::LmdbVisitor {
     journal_.merge().next();
   }
 
-  // Reports the journal's rows up to and including `key`. Returns whether the journal replaces or erases the
-  // table's row with that key.
+  // Checks and reports the rows in the checkpoint file's journal up to and including `key`. Returns whether
+  // the journal replaces or erases the table's row with that key.
   bool pass_journal_through(Keyspace keyspace, BytesView key) {
     while (const DeltaRow* newer = journal_.merge().row()) {
       const auto order = std::tie(newer->keyspace, newer->key) <=> std::tie(keyspace, key);
@@ -200,11 +204,12 @@ class RowChecker final : public detail::LmdbVisitor {
   const std::string path_;
   Findings& findings_;
   const std::function<void(const StoredRow&)>& good_row_;
-  Bytes table_;                 // current table
-  std::optional<Keyspace> at_;  // empty if this build does not know the table
+  Bytes table_;                 // name of the LMDB table being checked
+  std::optional<Keyspace> at_;  // the table being checked; empty if this build does not know it
   detail::KeyOrderChecker order_;
   bool pages_damaged_ = false;
-  std::map<Bytes, std::uint64_t> numbers_;  // the file's own rows of `meta`: format and row counts
+  // The checkpoint file's format version and recorded row counts, by their keys in the table `meta`.
+  std::map<Bytes, std::uint64_t> numbers_;
   std::array<std::uint64_t, kKeyspaceCount> stored_rows_{};
   FoundJournal journal_;
 };

@@ -15,17 +15,19 @@ namespace queen::store {
 
 struct StoredRow {
   Keyspace keyspace = Keyspace::meta;
-  BytesView key, value;  // valid only during the callback
+  BytesView key, value;  // valid only during the callback that receives this row
   std::uint64_t checksum = 0;
-  bool of_file = false;  // it describes the file, and is not part of the state
+  bool of_file = false;  // whether the row describes the checkpoint file itself instead of broker state
 };
 struct StoreFileInfo {
-  bool exists = false;    // data.mdb exists and is not empty
-  bool readable = false;  // its meta pages could be read
+  bool exists = false;    // the checkpoint file data.mdb exists and is not empty
+  bool readable = false;  // the checkpoint file's LMDB meta pages (its header) could be read
   bool written = false;   // at least one checkpoint was written
   bool complete = false;  // no corruption was found, so every row was visited
   std::uint64_t bytes = 0, transaction = 0;
-  std::array<std::uint64_t, kKeyspaceCount> rows{};  // with the journal applied; excludes file metadata
+  // The number of rows in each table after the checkpoint file's journal is applied. Rows that describe the
+  // file itself are not counted.
+  std::array<std::uint64_t, kKeyspaceCount> rows{};
 };
 
 // Checks page structure, checksums, key order, row counts, the journal, the format version and row encodings,

@@ -8,17 +8,18 @@
 
 namespace queen::store {
 
-// An erasure is `kept` if it is complete in the broker, but the lake keeps the records until lake maintenance
-// is turned on.
+// The progress of a request to erase a partition's data. It is `kept` if it is complete in the broker, but
+// the lake (the copy in S3) keeps the records until lake maintenance is turned on.
 BOOST_DEFINE_FIXED_ENUM_CLASS(ErasureStage, std::uint8_t, running, kept, completed)
 inline constexpr std::array kErasureStages{ErasureStage::running, ErasureStage::kept,
                                            ErasureStage::completed};
 
-// The stage comes first, so that the running erasures are found without reading the completed ones.
+// The key of a request to erase a partition's data. The stage comes first, so that running erasures are found
+// without reading the completed ones.
 struct ErasureKey {
   ErasureStage stage = ErasureStage::running;
   std::string tenant, queue;
-  Uuid partition_hash;  // XXH3-128 of the name, which may not fit in the key
+  Uuid partition_hash;  // XXH3-128 of the erased partition's name, which may be too long for a key
 };
 BOOST_DESCRIBE_STRUCT(ErasureKey, (), (stage, tenant, queue, partition_hash))
 
@@ -28,21 +29,24 @@ struct ErasedCounts {
 };
 BOOST_DESCRIBE_STRUCT(ErasedCounts, (), (messages, dead_letters, timers, traces, stream_state))
 
-// The state only advances in this order, except that `deleting` may become `kept`.
+// How far a partition's records have been erased from the lake (the Iceberg table in S3). The state only
+// advances in this order, except that `deleting` may become `kept`.
 enum class LakeErasureState : std::uint8_t {
-  none,        // no sink mirrors the queue
-  pending,     // not yet recorded in the bucket
-  rewriting,   // the table has the records
-  kept,        // no maintenance removes them
-  deleting,    // only files that have left the table have them
-  erased,      // no object has them
-  incomplete,  // only objects that maintenance does not manage may have them
+  none,        // no sink copies the queue to S3, so there is nothing to erase there
+  pending,     // the erasure request is not yet recorded in the S3 bucket
+  rewriting,   // the Iceberg table still has the records to be erased
+  kept,        // the records to be erased stay in S3, because table maintenance is off
+  deleting,    // the erased records remain only in files that have left the Iceberg table
+  erased,      // no object in S3 has the erased records
+  incomplete,  // the erased records may remain, but only in S3 objects that maintenance does not manage
 };
 BOOST_DESCRIBE_ENUM(LakeErasureState, none, pending, rewriting, kept, deleting, erased, incomplete)
 
 struct LakeErasure {
   LakeErasureState state = LakeErasureState::none;
-  std::uint64_t rows = 0, files = 0;  // rows removed from the table; files rewritten or removed
+  // How many rows the erasure has removed from the Iceberg table, and how many files it has rewritten or
+  // removed.
+  std::uint64_t rows = 0, files = 0;
 
   bool running() const {
     using enum LakeErasureState;
@@ -53,26 +57,33 @@ BOOST_DESCRIBE_STRUCT(LakeErasure, (), (state, rows, files))
 
 struct ErasureRow {
   static constexpr std::string_view kRowName = "erasure";
-  static constexpr std::size_t kOriginalFields = 9;  // those of version 1
+  // The number of fields in version 1 of this row's encoding.
+  static constexpr std::size_t kOriginalFields = 9;
 
   std::string partition;
-  std::int64_t before = 0;  // all older messages of this name are erased
-  // The creation time of the partition that had the name at the time, and its first offset that is not
-  // erased. They are `before` and 0 if there was no such partition.
+  std::int64_t before = 0;  // the erasure covers all messages of this partition name older than this time
+  // The creation time of the partition that had the erased name when the erasure was requested, and its first
+  // offset that is not erased. They are `before` and 0 if there was no such partition.
   std::int64_t partition_created_at = 0;
   std::uint64_t end_offset = 0;
-  std::uint64_t index = 0;  // the entry that removed the last erased data from the store
+  std::uint64_t index = 0;  // index of the log entry that removed the last erased data from the store
   ErasedCounts removed = {};
-  bool files_purged = false;  // every member has purged its files through `index`
+  // Whether every replica has removed the erased data from its files, up to the log entry `index`.
+  bool files_purged = false;
   LakeErasure lake = {};
-  std::int64_t completed_at = 0;  // 0 while it is running
-  // Version 2. The records removed from open Kafka transactions; nullopt if those were not examined.
+  std::int64_t completed_at = 0;  // when the erasure completed; 0 while it is running
+  // How many records the erasure has removed from open Kafka transactions; nullopt if those were not
+  // examined. Added in row version 2.
   std::optional<std::uint64_t> staged = {};
-  std::int64_t repeats = 0;   // the `before` of the erasure that it repeats after a restore, or 0
-  bool derived_kept = false;  // the repetition may have left something that was made from erased data
+  // If this erasure repeats an earlier one after a restore from backup, that one's cutoff time (`before`);
+  // otherwise 0.
+  std::int64_t repeats = 0;
+  // Whether an erasure that was repeated after a restore may have left messages that were derived from erased
+  // data.
+  bool derived_kept = false;
 
-  // Returns when the erasure was first requested. A repetition after a restore may have a later `before`, but
-  // only to cover messages that were made from erased data.
+  // Returns when the erasure was first requested. If it is repeated after a restore from backup, its cutoff
+  // time `before` may be later, but only to cover messages that were derived from erased data.
   std::int64_t requested_at() const { return repeats != 0 ? repeats : before; }
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;

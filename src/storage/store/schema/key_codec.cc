@@ -51,7 +51,7 @@ std::int64_t KeyReader::count() {
   const BytesView digits = reader_.take(reader_.le<std::uint8_t>());
   std::uint64_t value = 0;
   for (const char digit : digits) value = value << 8 | static_cast<unsigned char>(digit);
-  // A leading zero is not canonical.
+  // Reject a number with a leading zero byte too, so that each number has only one encoding.
   if (digits.size() > sizeof value || digits.starts_with('\0') || value > INT64_MAX) reader_.fail();
   return static_cast<std::int64_t>(value);
 }

@@ -20,13 +20,13 @@ namespace queen::store {
 
 enum class KeyEncoding : std::uint8_t {
   by_type,
-  raw,    // a string that is not escaped; parse_key() takes it to be the rest of the key
+  raw,    // a string that is not escaped, and so extends to the end of the key
   count,  // a number that is not negative: a length byte, then its significant bytes in big-endian order
 };
 template <auto Field>
 inline constexpr KeyEncoding kKeyEncoding = KeyEncoding::by_type;
 
-// Reads the parts of a key in order. As with ByteReader, check done() once at the end.
+// Decodes the fields of an encoded key in order. Errors are sticky, so check done() once at the end.
 class KeyReader {
  public:
   explicit KeyReader(BytesView key) : reader_(key) {}
@@ -47,7 +47,7 @@ class KeyReader {
     to = static_cast<Enum>(number);
   }
 
-  // Does not allocate.
+  // Skips a string field of the key without allocating.
   void skip_name() { read_name(nullptr); }
   std::uint64_t u64() { return reader_.be<std::uint64_t>(); }
   std::int64_t i64() { return static_cast<std::int64_t>(u64()) ^ INT64_MIN; }
@@ -64,7 +64,7 @@ class KeyReader {
 
 struct KeyField {
   std::string_view name;
-  std::size_t bytes = 0;  // when encoded; 0 if that varies
+  std::size_t bytes = 0;  // encoded size of this key field; 0 if it varies
   bool is_pid = false, is_raw = false;
 };
 
@@ -133,20 +133,21 @@ template <class Key, std::size_t... Index>
 struct KeyCodec<Key, std::index_sequence<Index...>> {
   static constexpr std::array<KeyField, sizeof...(Index)> kFields{detail::KeyPart<Key, Index>::describe()...};
 
-  // These return the encoded key.
+  // These encode a key, from its fields as arguments or from a Key struct.
   static Bytes key(typename detail::KeyPart<Key, Index>::Argument... parts) {
     Bytes out;
     (detail::KeyPart<Key, Index>::append(out, parts), ...);
     return out;
   }
   static Bytes key(const Key& fields) { return key(fields.*detail::KeyPart<Key, Index>::kField...); }
-  // Returns what all keys with these first fields start with.
+  // Returns the encoded prefix that all keys share whose first fields equal `parts`.
   static Bytes prefix(const auto&... parts) {
     return KeyCodec<Key, std::make_index_sequence<sizeof...(parts)>>::key(parts...);
   }
 
   static std::optional<Key> parse(BytesView bytes) { return parse_key<Key>(bytes); }
-  // Like parse(), but returns only the last field. The others must be names, and cost no allocation.
+  // Decodes only the last field of a key, or returns nullopt if the key is malformed. The other fields must
+  // be strings, and are skipped without allocating.
   static auto parse_last(BytesView bytes) {
     KeyReader reader(bytes);
     for (std::size_t i = 1; i < sizeof...(Index); ++i) reader.skip_name();
@@ -162,7 +163,8 @@ struct Encoded {
   BytesView bytes;
 };
 
-// The parameter that names one row: `{tenant, queue}`, a Key, or `Encoded{bytes}`, which it borrows.
+// A parameter type for the key of one row. It is made from the key's fields, as in `{tenant, queue}`, from a
+// Key struct, or from `Encoded{bytes}`, which it borrows.
 template <class Key, class Indexes = detail::KeyIndexes<Key>>
 class KeyOf;
 template <class Key, std::size_t... Index>

@@ -21,7 +21,7 @@ std::optional<LogId> meta_log_id(std::string_view prefix, BytesView key) {
   if (!key.starts_with(prefix)) return std::nullopt;
   const BytesView digits = key.substr(prefix.size());
   const std::uint64_t value = to_number<std::uint64_t>(digits).value_or(0);
-  // This also rejects leading zeros, which would allow two rows for one log.
+  // Accept only the canonical decimal form of the log id. Leading zeros would allow two rows for one log.
   if (std::to_string(value) != digits) return std::nullopt;
   return LogId{value};
 }

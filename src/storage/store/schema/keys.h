@@ -8,7 +8,8 @@
 
 namespace queen::store {
 
-// The keys of `meta` are plain text.
+// The keys of the table `meta`, which holds single values such as the last applied index. They are plain
+// text.
 inline constexpr std::string_view kMetaAppliedIndex = "applied_index";
 inline constexpr std::string_view kMetaAppliedTerm = "applied_term";
 inline constexpr std::string_view kMetaNextPid = "next_pid";
@@ -25,9 +26,13 @@ inline constexpr std::string_view kMetaQlogDurableIndex = "qlog_durable_index";
 inline constexpr std::string_view kMetaQlogTailPrefix = "qlog_tail/";
 inline constexpr std::string_view kMetaQlogFilesPrefix = "qlog_files/";
 inline constexpr std::string_view kMetaQlogLayout = "qlog_layout";
-inline constexpr std::string_view kMetaJournal = "journal";           // in the LMDB file only
-inline constexpr std::string_view kMetaRowsPrefix = "rows/";          // in the LMDB file only
-inline constexpr std::string_view kMetaStoreFormat = "store_format";  // in the LMDB file only
+// Key of the list of journal blocks. This and the next two keys exist only in the checkpoint file, not in
+// memory.
+inline constexpr std::string_view kMetaJournal = "journal";
+// Prefix of the keys under which the checkpoint file records each table's row count.
+inline constexpr std::string_view kMetaRowsPrefix = "rows/";
+// Key of the checkpoint file's format version.
+inline constexpr std::string_view kMetaStoreFormat = "store_format";
 
 Bytes meta_apply_skipped(EntryIndex index);
 Bytes meta_qlog_tail(LogId log);
@@ -71,7 +76,8 @@ struct DlqKey {
 };
 BOOST_DESCRIBE_STRUCT(DlqKey, (), (tenant, queue, dlq_id))
 
-// `offset` is -1 for a dead-lettered timer.
+// The key of a dead letter by its message's position: partition, group and offset. `offset` is -1 if the dead
+// letter is a timer that failed to fire.
 struct DlqByPosKey {
   Pid pid;
   std::string group;
@@ -83,7 +89,8 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(RedriveState, std::uint8_t, running, completed, ca
 inline constexpr std::array kRedriveStates = {RedriveState::running, RedriveState::completed,
                                               RedriveState::cancelled};
 
-// The state comes first, so that the leader finds the running redrives without reading the others.
+// The key of a redrive, a job that delivers dead letters again. The state comes first, so that the leader
+// finds the running jobs without reading the others.
 struct RedriveKey {
   RedriveState state = RedriveState::running;
   std::string tenant, queue;
@@ -122,8 +129,8 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(Counter, std::uint16_t, pushed, pending, completed
                               retained_bytes, last_push_us, last_pop_us, consumed, dropped, last_drop_us,
                               removed_dead_letters)
 
-// `id` names the counter's owner, as made by counter_id(): a pid, or a tenant followed by a queue and a group
-// as far as the scope has them.
+// The key of a stored counter. `id`, made by counter_id(), names the counter's owner: a partition id, or a
+// tenant followed by a queue and a group as far as the scope has them.
 struct CounterKey {
   CounterScope scope = CounterScope::partition;
   Bytes id;
@@ -167,7 +174,7 @@ struct QuotaKey {
 };
 BOOST_DESCRIBE_STRUCT(QuotaKey, (), (kind, tenant))
 
-// An absent pid sorts before every pid.
+// The key of a message's trace event. Events without a partition id sort before all others of their tenant.
 struct TraceKey {
   std::string tenant;
   std::optional<Pid> pid;

@@ -11,7 +11,7 @@
 
 namespace queen::store {
 
-// The numbers in the gaps are reserved.
+// Numbers the tables of the store. The unused numbers in between are reserved.
 enum class Keyspace : std::uint8_t {
   meta = 0,
   queues = 1,
@@ -81,8 +81,8 @@ constexpr std::optional<Keyspace> keyspace_named(std::string_view name) {
 }
 
 enum class TableKind : std::uint8_t {
-  ordered,  // has the same keys and values in memory as in a checkpoint
-  typed,    // has keys and values only in a checkpoint; see store/typed/
+  ordered,  // the table holds the same encoded keys and values in memory as in a checkpoint
+  typed,    // the table holds structs in memory, and is encoded only for a checkpoint; see store/typed/
 };
 constexpr TableKind kind_of(Keyspace keyspace) {
   using enum Keyspace;

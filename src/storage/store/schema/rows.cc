@@ -40,8 +40,8 @@ Error undecodable_row(std::string_view row) {
   return {Errc::corrupt, "cannot decode store row as " + std::string(row)};
 }
 
-// Gives access to an optional whose presence follows from a version or a flag, and is not encoded itself. The
-// overload for reading creates the value.
+// Returns the value of an optional field for encoding or decoding, when the row's version or flags already
+// say that it is present. The overload for decoding creates the value.
 template <class T>
 const T& present(const std::optional<T>& written) {
   return *written;
@@ -58,7 +58,7 @@ void first_fields(auto& io, Row& row, std::size_t count) {
   });
 }
 
-// Each row_layout() describes a row's fields for both a RowWriter and a RowReader. A layout with several
+// Each row_layout() lists a row's stored fields once, for both encoding and decoding. A layout with several
 // versions accepts only the lowest version that can represent the row, so that a row has exactly one
 // encoding.
 void row_layout(auto& io, auto& row) {
@@ -66,7 +66,7 @@ void row_layout(auto& io, auto& row) {
   io(row);
 }
 
-// The layout of a row whose versions only add fields. `counts` has the number of fields in each version,
+// Encodes or decodes a row whose versions only add fields. `counts` has the number of fields in each version,
 // starting with version 1. The newest version is not listed, and has all fields.
 void versioned_fields(auto& io, auto& row, std::initializer_list<std::size_t> counts) {
   std::uint8_t version = row.version();
@@ -134,10 +134,12 @@ void row_layout(Io& io, Row& row) {
   if (row.has_copy) io(row.message_id, row.payload, row.failed_at);
 }
 
-// Partition, append, timer and number rows are the most numerous, so their version uses varints and flags.
+// The version byte of partition, append, timer and integer rows. They are the most numerous, so their
+// encoding uses varints and flags to save space.
 constexpr std::uint8_t kCompactVersion = 2;
 
-// `value - from` as a zigzag varint: 0, -1, 1, -2 and so on. The subtraction wraps, so any pair round-trips.
+// Encodes `value - from` as a zigzag varint: 0, -1, 1, -2 and so on. The subtraction wraps, so any pair
+// round-trips.
 void as_delta(RowWriter& out, std::int64_t value, std::int64_t from) {
   const std::uint64_t delta = static_cast<std::uint64_t>(value) - static_cast<std::uint64_t>(from);
   append_varint(out.bytes(), (delta << 1) ^ -(delta >> 63));
@@ -184,13 +186,15 @@ void as_uuid(RowReader& in, std::string& text) {
   text = last_uuid.text;
 }
 
-// A field whose value follows from the flags. Nothing is written for it, and the reader assigns `value`.
+// Stands in a row's layout for a field whose value follows from the row's flags. Encoding writes nothing, and
+// decoding assigns `value`.
 void implied(RowWriter&, const auto&, const auto&) {}
 void implied(RowReader&, auto& field, const auto& value) {
   field = value;
 }
 
-// With neither tenant flag, the tenant is the default one.
+// The flags of an encoded partition row: whether its tenant is stored as a binary UUID or as text (with
+// neither, it is the default tenant), and whether it has `oldest_live_at`.
 constexpr int kTenantUuid = 1, kTenantText = 2, kOldestLive = 4;
 
 int flags_of(const PartitionRow& row) {
@@ -221,7 +225,8 @@ void flagged_layout(auto& io, Is<PartitionRow> auto& row, int flags) {
   if (flags & kOldestLive) as_delta(io, present(row.oldest_live_at), row.last_write_at);
 }
 
-// Timer flags mark non-default fields. kTimerUuid means that the transaction id is stored as a binary UUID.
+// The flags of an encoded timer row mark the fields that differ from their defaults. kTimerUuid means that
+// the transaction id is stored as a binary UUID.
 constexpr int kTimerNamed = 1, kTimerVisible = 2, kTimerRaw = 4, kTimerEncrypted = 8;
 constexpr int kTimerFailed = 16, kTimerSubject = 32, kTimerUuid = 64;
 constexpr std::string_view kDefaultPartitionName = "Default";
@@ -256,7 +261,8 @@ void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
   as_text(io, row.payload);
 }
 
-// Only the flags that the writer would choose are accepted, so that a row has one encoding.
+// Encodes or decodes a partition or timer row, which starts with a version and a byte of flags. Decoding
+// accepts only the flags that encoding would choose, so that a row has one encoding.
 template <class Io, class Row>
   requires Is<Row, PartitionRow> || Is<Row, TimerRow>
 void row_layout(Io& io, Row& row) {
@@ -310,7 +316,7 @@ void row_layout(auto& io, Is<std::int64_t> auto& number) {
   as_delta(io, number, 0);
 }
 
-constexpr std::size_t kUsualRowBytes = 190;  // fits a cursor with a lease
+constexpr std::size_t kUsualRowBytes = 190;  // bytes reserved for an encoded row; fits a leased cursor
 
 void append_row(Bytes& bytes, const auto& row) {
   RowWriter out(bytes);
@@ -324,7 +330,7 @@ constexpr std::string_view name_of_row() {
   return Is<Row, Bytes> ? "bytes" : "a list of ids";
 }
 
-// The values of `meta` have no version.
+// Decodes a value of the table `meta`, such as the applied index. Unlike other rows, it has no version byte.
 template <class T>
 Result<T> decode_meta(BytesView bytes, std::string_view name) {
   T value{};
@@ -425,7 +431,8 @@ bool QueueRow::valid() const {
 
 namespace {
 
-// Each of these returns whether the row uses any of the fields that one version has added.
+// Each of these returns whether a queue's options use any field that the named version of the encoding has
+// added.
 bool uses_version_7(const QueueRow& row) {
   const bool paces = row.max_concurrency != 0 || row.rate_limit != RateLimit{} ||
                      row.partition_rate_limit != RateLimit{} || !row.group_limits.empty();
@@ -469,8 +476,8 @@ std::uint8_t CursorRow::version() const {
   if (released) return 3;
   return metadata.empty() ? 1 : 2;
 }
-// Every checkpoint encodes many cursors. Flattening inlines the layout, so that writing a field is one store
-// instead of two calls.
+// Every checkpoint encodes many cursors. The attribute `flatten` inlines the whole encoder, so that writing a
+// field is one store instruction instead of two calls.
 [[gnu::flatten]] void CursorRow::append_to(Bytes& out) const {
   append_row(out, *this);
 }

@@ -17,13 +17,13 @@
 
 namespace queen::store {
 
-// `Row` is a struct with a `kRowName`, which errors use, or a number, Bytes or a list of UUIDs. rows.cc
-// instantiates it for each.
+// Encodes and decodes the values of a table. `Row` is a number, Bytes, a list of UUIDs, or a struct with a
+// `kRowName` for error messages. rows.cc instantiates it for each.
 template <class Row>
 struct RowCodec {
   static Bytes encode(const Row& row);
-  // Accepts untrusted input. Errors: corrupt (an unknown version, a truncated field, an invalid bool,
-  // trailing bytes, or a row whose valid() is false).
+  // Decodes a row, which may be untrusted input. Errors: corrupt (an unknown version, a truncated field, an
+  // invalid bool, trailing bytes, or a row whose valid() is false).
   static Result<Row> decode(BytesView bytes);
 };
 template <class Row>
@@ -49,18 +49,18 @@ struct PartitionPause {
 };
 BOOST_DESCRIBE_STRUCT(PartitionPause, (), (pid, at))
 
-// What an operator has paused in a queue, and when. It is part of the queue's row, so that partitions and
-// groups pay nothing for it, and a group needs no registration.
+// What an operator has paused in a queue, and when. It is part of the queue's row, so that it takes no memory
+// in partitions and groups, and a group can be paused without being registered.
 struct Pauses {
   static constexpr std::size_t kGroupsMax = 100, kPartitionsMax = 1'000;
   std::optional<std::int64_t> queue;
-  std::vector<GroupPause> groups;          // sorted by name
-  std::vector<PartitionPause> partitions;  // sorted by pid; they are paused for all groups
+  std::vector<GroupPause> groups;          // the paused consumer groups, sorted by name
+  std::vector<PartitionPause> partitions;  // the partitions paused for all groups, sorted by id
 
   // These return when the group or the partition itself was paused, ignoring a pause of the whole queue.
   std::optional<std::int64_t> of_group(std::string_view group) const;
   std::optional<std::int64_t> of_partition(Pid pid) const;
-  // Returns whether the group gets nothing from any partition.
+  // Returns whether the group, or its whole queue, is paused.
   bool stops(std::string_view group) const { return queue || (!groups.empty() && of_group(group)); }
   bool stops(Pid pid) const { return !partitions.empty() && of_partition(pid); }
   bool operator==(const Pauses&) const = default;
@@ -81,17 +81,18 @@ struct RateLimit {
 };
 BOOST_DESCRIBE_STRUCT(RateLimit, (), (messages, period_ms, burst))
 
-// What paces the deliveries to one group; see QueueRow::limits_of().
+// The concurrency and rate limits on deliveries to one consumer group; see QueueRow::limits_of().
 struct DeliveryLimits {
-  std::int32_t max_concurrency = 0;  // partitions leased at once; 0 = no limit
+  std::int32_t max_concurrency = 0;  // most partitions that a group may lease at once; 0 = no limit
   RateLimit rate_limit = {}, partition_rate_limit = {};
 
   bool any() const { return max_concurrency > 0 || rate_limit.on() || partition_rate_limit.on(); }
   bool operator==(const DeliveryLimits&) const = default;
 };
 
-// The limits that one group has in place of the queue's. An absent one is inherited, and a zero one is off.
-// Like a pause, it is part of the queue's row, so that the group needs no registration.
+// The concurrency and rate limits that one consumer group has in place of the queue's. An absent one is
+// inherited, and a zero one is off. They are part of the queue's row, so that the group need not be
+// registered.
 struct GroupLimits {
   static constexpr std::size_t kGroupsMax = 100;
   std::string group;
@@ -101,66 +102,81 @@ struct GroupLimits {
 };
 BOOST_DESCRIBE_STRUCT(GroupLimits, (), (group, max_concurrency, rate_limit, partition_rate_limit))
 
-// What a group does after a message's last attempt. With `advance`, the message is dead-lettered or dropped.
+// What a consumer group does after a message's last attempt has failed. With `advance`, the message is
+// dead-lettered or dropped. With `hold`, the group stops at that message.
 enum class OnExhausted : std::uint8_t { advance = 0, hold = 1 };
 BOOST_DESCRIBE_ENUM(OnExhausted, advance, hold)
 
-// The defaults apply to a queue created implicitly by a push or timer.
+// The options of a queue. The default values are those of a queue that a push or timer creates implicitly.
 struct QueueRow {
   static constexpr std::string_view kRowName = "queue config";
-  static constexpr std::size_t kOriginalFields = 25;  // the fields that an outcome encodes
+  // The number of leading fields that are always encoded when a command's result carries this row.
+  static constexpr std::size_t kOriginalFields = 25;
   static constexpr std::int32_t kPermille = 1000;
 
   Uuid uuid;
   std::optional<std::string> namespace_name;
   std::optional<std::string> task;
-  std::int32_t inactive_priority = 0;  // set before data version 15; no effect
-  std::int32_t lease_time = 60;        // s
+  // A queue priority that was set before version 15 of the data format. It is kept, but has no effect.
+  std::int32_t inactive_priority = 0;
+  std::int32_t lease_time = 60;  // seconds for which a pop leases its messages
   std::int32_t retry_limit = 3;
   std::int32_t retry_delay = 1000;  // ms before redelivery after a `failed` ack
-  std::int32_t ttl = 3600;          // s; stored and echoed only
+  std::int32_t ttl = 3600;          // seconds; this option is stored and reported, but has no effect
   bool dead_letter_queue = true;
   bool dlq_after_max_retries = true;
-  std::int32_t delayed_processing = 0;           // s
-  std::int32_t window_buffer = 0;                // s
-  std::int32_t retention_seconds = 0;            // 0 = off
-  std::int32_t completed_retention_seconds = 0;  // 0 = off
+  std::int32_t delayed_processing = 0;  // seconds from a push until its messages can be popped
+  std::int32_t window_buffer = 0;       // seconds for which a partition collects messages before delivery
+  std::int32_t retention_seconds = 0;   // age at which messages are removed, consumed or not; 0 = off
+  std::int32_t completed_retention_seconds = 0;  // age at which consumed messages are removed; 0 = off
   bool retention_enabled = false;
   bool encryption_enabled = false;
-  std::int32_t max_wait_time_seconds = 0;  // 0 = off
-  std::int32_t inactive_max_size = 0;      // set before data version 15; no effect
-  std::int32_t min_pop_wait_time = 0;      // ms; stored and echoed only
+  // Age at which messages are removed even if `retention_enabled` is off; 0 = off.
+  std::int32_t max_wait_time_seconds = 0;
+  // A size limit that was set before version 15 of the data format. It is kept, but has no effect.
+  std::int32_t inactive_max_size = 0;
+  std::int32_t min_pop_wait_time = 0;  // ms; this option is stored and reported, but has no effect
   std::int32_t dedup_window_seconds = 3600;
-  std::string retention_sink_hold;                   // sink name, empty = off
-  std::int32_t retention_sink_hold_max_seconds = 0;  // 0 is read as 604800
+  // The name of the S3 sink that must have committed a message before retention removes it; empty = none.
+  std::string retention_sink_hold;
+  // The age at which retention stops waiting for the S3 sink to commit a message; 0 means a week.
+  std::int32_t retention_sink_hold_max_seconds = 0;
   std::int64_t created_at = 0;
-  // Version 2. Maximum buffering delay after the first waiting message; 0 = window_buffer.
+  // The longest that `window_buffer` may delay the oldest waiting message while pushes keep arriving; 0 = the
+  // same as `window_buffer`. Added in row version 2.
   std::int32_t window_buffer_max_seconds = 0;
-  // Version 3. A message whose lease has expired this often is dead-lettered; 0 = never.
+  // A message whose lease has expired this often is dead-lettered; 0 = never. Added in row version 3.
   std::int32_t max_deliveries = 0;
-  // Version 4. Each further failure multiplies the retry delay by the multiplier, up to the maximum. Jitter
-  // then shortens the delay by up to the given fraction.
+  // Each further failure multiplies the retry delay by the multiplier, up to the maximum. Jitter then
+  // shortens the delay by up to the given fraction. Added in row version 4.
   std::int32_t retry_multiplier_permille = kPermille;
-  std::int32_t retry_delay_max = 0;  // ms; 0 = none
+  std::int32_t retry_delay_max = 0;  // upper limit of the growing retry delay, in ms; 0 = none
   std::int32_t retry_jitter_permille = 0;
   Pauses pauses = {};
-  // Version 5. Reads continue below log_start, in the lake of the sink `retention_sink_hold`.
+  // Whether messages that retention has removed from the log are read from S3, where the sink named by
+  // `retention_sink_hold` has copied them. Added in row version 5.
   bool read_beyond_retention = false;
-  std::int64_t purged_before = 0;   // older messages are not read from the lake
-  std::int64_t removed_before = 0;  // messages that left the log under earlier options are older than this
-  // Version 6. What each partition keeps; 0 = no limit.
+  // Messages older than this time were purged from the queue, so their copies in S3 are not read.
+  std::int64_t purged_before = 0;
+  // All messages that retention removed from the log under the queue's earlier options are older than this
+  // time.
+  std::int64_t removed_before = 0;
+  // The most messages and bytes that each partition retains; 0 = no limit. Added in row version 6.
   std::int64_t retention_messages = 0, retention_bytes = 0;
-  // Version 7. Each limit is off at 0.
-  std::int32_t priority = 0;         // a pop by label serves higher ones first
-  std::int64_t max_size = 0;         // messages in the backlog
-  std::int32_t max_concurrency = 0;  // read this and the next three with limits_of()
+  // A pop by namespace or task serves the queues with a higher priority first. This field and all that follow
+  // were added in row version 7; each limit among them is off at 0.
+  std::int32_t priority = 0;
+  std::int64_t max_size = 0;  // most messages that the queue's backlog may have; 0 = no limit
+  // The most partitions that a group may lease at once. A group may override this and the two rate limits, so
+  // read them with limits_of().
+  std::int32_t max_concurrency = 0;
   RateLimit rate_limit = {}, partition_rate_limit = {};
-  std::vector<GroupLimits> group_limits = {};  // sorted by name
+  std::vector<GroupLimits> group_limits = {};  // the groups with limits of their own, sorted by name
   OnExhausted on_exhausted = OnExhausted::advance;
   std::int32_t dead_letter_retention_seconds = 0;
-  std::int64_t max_dead_letters = 0;  // of all groups together
+  std::int64_t max_dead_letters = 0;  // most dead letters that the queue keeps, for all groups together
 
-  // Returns null if the group inherits every limit.
+  // Returns the group's own concurrency and rate limits, or null if it inherits all of them from the queue.
   const GroupLimits* own_limits_of(std::string_view group) const;
   // Returns the limits in effect for the group, which need not be registered.
   DeliveryLimits limits_of(std::string_view group) const {
@@ -169,12 +185,13 @@ struct QueueRow {
     return {own->max_concurrency.value_or(max_concurrency), own->rate_limit.value_or(rate_limit),
             own->partition_rate_limit.value_or(partition_rate_limit)};
   }
-  // Returns how long the window buffer may delay a message when no others are waiting.
+  // Returns for how many seconds the option `windowBuffer` delays a message if no other message arrives.
   std::int32_t window_hold_seconds() const {
     if (window_buffer_max_seconds <= 0) return window_buffer;
     return window_buffer < window_buffer_max_seconds ? window_buffer : window_buffer_max_seconds;
   }
-  // Returns the defaults of `configure`: a 300 s lease, empty labels and a one-week sink hold limit.
+  // Returns the default options of a queue that is configured explicitly: a 300 s lease, an empty namespace
+  // and task, and at most a week for retention to wait for a sink.
   static QueueRow configure_defaults();
 
   bool operator==(const QueueRow&) const = default;
@@ -213,9 +230,9 @@ struct GroupRow {
   bool conflation = false;
   bool seeded = false;
   std::int64_t registered_at = 0;
-  std::uint64_t reg_index = 0;        // index of the entry that first registered the group
-  std::uint32_t reg_effect = 0;       // position of the effect in that entry
-  GroupKind kind = GroupKind::queen;  // version 2
+  std::uint64_t reg_index = 0;        // index of the log entry that first registered the group
+  std::uint32_t reg_effect = 0;       // position of the group's registration among that log entry's changes
+  GroupKind kind = GroupKind::queen;  // which protocol registered the group; added in row version 2
 
   bool operator==(const GroupRow&) const = default;
   std::uint8_t version() const { return kind == GroupKind::queen ? 1 : 2; }
@@ -224,17 +241,20 @@ BOOST_DESCRIBE_STRUCT(GroupRow, (),
                       (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
                        registered_at, reg_index, reg_effect, kind))
 
-// A partition with its names. In memory it is a Partition (store/typed/rows.h).
+// A partition with its tenant, queue and partition names, as a checkpoint stores it. In memory it is a
+// Partition (store/typed/rows.h).
 struct PartitionRow {
   static constexpr std::string_view kRowName = "partition";
   Uuid uuid;
   std::string tenant;
   std::string queue;
   std::string partition;
-  std::int64_t last_offset = -1;  // -1 = empty
+  std::int64_t last_offset = -1;  // offset of the newest message; -1 if the partition has never had one
   std::int64_t log_start = 0;     // first offset that is retained
-  std::int64_t txns_start = 0;    // deduplication has forgotten the ids below this; at most log_start
-  std::int64_t rows_start = 0;    // append rows that end below this are evicted
+  // Deduplication has forgotten the ids of the messages below this offset. At most log_start.
+  std::int64_t txns_start = 0;
+  // The metadata of the appends (one per push) that end below this offset is evicted from memory.
+  std::int64_t rows_start = 0;
   std::int64_t last_write_at = 0;
   std::optional<std::int64_t> oldest_live_at;
   std::int64_t created_at = 0;
@@ -247,12 +267,13 @@ BOOST_DESCRIBE_STRUCT(PartitionRow, (),
                       (uuid, tenant, queue, partition, last_offset, log_start, txns_start, rows_start,
                        last_write_at, oldest_live_at, created_at, last_created_at))
 
-// Identifies the claims of one pop. It is encoded as the text that clients see.
+// Identifies the lease that one pop holds on all the partitions that it claimed. It is stored as the text
+// that clients see.
 struct LeaseId {
   Uuid uuid;
   auto operator<=>(const LeaseId&) const = default;
   std::string str() const { return uuid.str(); }
-  // Accepts only what str() returns.
+  // Parses a lease id. Accepts only the lower-case UUID text that str() returns.
   static std::optional<LeaseId> parse(std::string_view text);
 };
 BOOST_DESCRIBE_STRUCT(LeaseId, (), (uuid))
@@ -260,7 +281,7 @@ BOOST_DESCRIBE_STRUCT(LeaseId, (), (uuid))
 // A lease whose whole batch was acknowledged. Kept so that a retried ack gets the same result.
 struct ReleasedLease {
   LeaseId worker;
-  std::int64_t first = 0;  // offsets of the settled batch, both inclusive
+  std::int64_t first = 0;  // `first` and `last` are the inclusive offsets of the acknowledged batch
   std::int64_t last = 0;
   bool operator==(const ReleasedLease&) const = default;
 };
@@ -269,9 +290,9 @@ BOOST_DESCRIBE_STRUCT(ReleasedLease, (), (worker, first, last))
 // The unsettled messages whose lease has expired. The lease of the message at `first` has expired `count`
 // times, and those of the others at least once.
 struct LeaseExpiries {
-  std::int64_t first = 0, last = 0;  // offsets, both inclusive
+  std::int64_t first = 0, last = 0;  // offsets of the first and last message whose lease has expired
   std::uint32_t count = 0;
-  bool alone = false;  // the last lease that expired covered no other unsettled message
+  bool alone = false;  // whether the last lease that expired covered only one unsettled message
   bool operator==(const LeaseExpiries&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(LeaseExpiries, (), (first, last, count, alone))
@@ -280,20 +301,23 @@ BOOST_DESCRIBE_STRUCT(LeaseExpiries, (), (first, last, count, alone))
 struct DeliveryFailure {
   static constexpr std::size_t kErrorBytesMax = 256;
   std::int64_t offset = 0, at = 0;
-  bool lease_expired = false;  // otherwise a consumer reported it
-  std::string error;           // may be empty
+  bool lease_expired = false;  // true if the lease expired, false if a consumer reported a failure
+  std::string error;           // the text of the delivery's failure; may be empty
   bool operator==(const DeliveryFailure&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(DeliveryFailure, (), (offset, at, lease_expired, error))
 
-// The part of a cursor that tracks the group's redriven messages in the partition, which are rows of
-// `redriven`. While those are leased, the cursor's own batch is empty: its `batch_end` equals `committed`.
+// The part of a cursor that tracks the group's redriven messages in the partition: dead letters that are to
+// be delivered again. While those are leased, the cursor's own batch is empty: its `batch_end` equals
+// `committed`.
 struct RedriveCursor {
-  std::uint64_t waiting = 0;    // number of rows, including leased ones; at least 1
-  std::int64_t head = -1;       // offset of the row that the lease and retry state refer to; -1 = none
-  std::int64_t batch_end = -1;  // last leased offset, if there is a head and a lease
-  // While `head` is set, the cursor's attempt_count and batch_retry_count refer to the redriven message.
-  // Their values for the first unread message are saved here.
+  // Number of dead letters that await redelivery, including leased ones; at least 1.
+  std::uint64_t waiting = 0;
+  // The offset of the redelivered dead letter that the cursor's lease and retry state refer to; -1 = none.
+  std::int64_t head = -1;
+  std::int64_t batch_end = -1;  // offset of the last leased dead letter, while dead letters are leased
+  // While dead letters are being redelivered, the cursor's attempt_count and batch_retry_count refer to them.
+  // The values for the first unread message are saved here.
   std::uint32_t unread_attempts = 0, unread_retries = 0;
   bool operator==(const RedriveCursor&) const = default;
 };
@@ -303,37 +327,43 @@ struct CursorRow {
   static constexpr std::string_view kRowName = "cursor";
   std::int64_t committed = -1;            // last settled offset
   std::optional<std::int64_t> batch_end;  // last leased offset
-  std::optional<LeaseId> worker;          // the lease, which may have expired
+  std::optional<LeaseId> worker;          // id of the cursor's lease, which may have expired
   std::optional<std::int64_t> lease_expires;
   std::optional<std::int64_t> lease_acquired;
-  std::uint32_t batch_retry_count = 0;  // failures that consumers have reported
+  std::uint32_t batch_retry_count = 0;  // how often consumers have reported a failure of the current batch
   std::optional<std::int64_t> attempt_offset;
   std::uint32_t attempt_count = 0;  // deliveries of the message at `attempt_offset`
   std::uint64_t total_consumed = 0;
   bool lease_conflated = false;
-  // The hashes of the transaction ids of the leased messages, if the lease is conflated, redriven or from the
-  // lake.
+  // The hashes of the leased messages' deduplication ids. Kept only if the lease is conflated (only the
+  // newest message is delivered), or is on redelivered dead letters or messages read from S3.
   std::vector<Hash128> delivered;
   std::int64_t created_at = 0;
-  std::string metadata;                   // version 2; empty = none
-  std::optional<ReleasedLease> released;  // version 3
-  // Version 4. First offset of the active lease, set after a partial ack.
+  // The text that a client committed with the offset; empty = none. Added in row version 2.
+  std::string metadata;
+  // The last fully acknowledged lease, kept to answer a retried ack. Added in row version 3.
+  std::optional<ReleasedLease> released;
+  // First offset of the active lease, set after a partial ack. Added in row version 4.
   std::optional<std::int64_t> batch_start;
-  // Version 5.
-  std::optional<std::int64_t> retry_at;  // after a `failed` ack, nothing is delivered before this time
+  // After a `failed` ack, nothing is delivered before this time. This field and the next two were added in
+  // row version 5.
+  std::optional<std::int64_t> retry_at;
   std::optional<LeaseExpiries> expiries;
-  bool set_to_start = false;  // a client set the position to offset 0
-  // Version 6.
-  std::optional<DeliveryFailure> failure = {};  // read it with machine::last_failure()
+  bool set_to_start = false;  // a client committed offset 0, which otherwise looks like no commit at all
+  // Why an unsettled message last failed. Read it with machine::last_failure(), which also notices an expired
+  // lease. This field and the next were added in row version 6.
+  std::optional<DeliveryFailure> failure = {};
   std::optional<RedriveCursor> redrive = {};
-  // Version 7. When the token bucket of the partition's rate limit was empty (RateBucket::empty_at). Only a
-  // claim changes it.
+  // When the token bucket of the partition's rate limit was empty (RateBucket::empty_at). Only a pop that
+  // claims messages changes it. Added in row version 7.
   std::int64_t rate_empty_at = 0;
 
-  // Returns whether the lease and retry state refer to redriven messages instead of unread ones.
+  // Returns whether the cursor's lease and retry state refer to redelivered dead letters instead of unread
+  // messages.
   bool on_redriven() const { return redrive && redrive->head >= 0; }
-  // A hold (OnExhausted::hold) is a retry delay without an end. A held cursor has no lease, and its `failure`
-  // is that of the held message, which retention may have removed since.
+  // The `retry_at` of a cursor that has stopped at a message whose last attempt failed (OnExhausted::hold): a
+  // retry delay without an end. Such a cursor has no lease, and its `failure` is that of the message, which
+  // retention may have removed since.
   static constexpr std::int64_t kHeld = INT64_MAX;
   bool held() const { return retry_at == kHeld; }
   std::int64_t held_offset() const { return on_redriven() ? redrive->head : committed + 1; }
@@ -348,14 +378,17 @@ BOOST_DESCRIBE_STRUCT(CursorRow, (),
                        metadata, released, batch_start, retry_at, expiries, set_to_start, failure, redrive,
                        rate_empty_at))
 
-// A row of `txns`: one append of a partition. The key has its first offset.
+// The stored metadata of one append: the messages that one push added to one partition. The row's key, in the
+// table `txns`, has the first offset.
 struct AppendRow {
   static constexpr std::string_view kRowName = "append row";
-  std::int64_t end = 0;  // last offset, inclusive
+  std::int64_t end = 0;  // offset of the append's last message
   std::int64_t created_at = 0;
-  std::vector<Hash128> hashes;  // transaction id hashes in offset order
+  std::vector<Hash128> hashes;  // hashes of the messages' deduplication ids, in offset order
   std::optional<std::uint32_t> retained_bytes;
-  Bytes batch_ids = {};  // version 3: the AppendIds of a stored batch, which has no `hashes`
+  // For a Kafka batch that is stored whole, the id from which its messages' ids derive (see AppendIds);
+  // `hashes` is then empty. Added in row version 3.
+  Bytes batch_ids = {};
 
   bool operator==(const AppendRow&) const = default;
 };
@@ -366,11 +399,12 @@ struct AppendRowView {
   static constexpr std::string_view kRowName = AppendRow::kRowName;
   std::int64_t end = 0;
   std::int64_t created_at = 0;
-  BytesView hashes;  // see AppendIds
+  BytesView hashes;  // the messages' deduplication ids, encoded as AppendIds describes
   std::optional<std::uint32_t> retained_bytes;
 
   std::size_t count() const { return AppendIds{hashes}.count(); }
-  Hash128 hash(std::size_t index) const { return AppendIds{hashes}.hash_at(index); }  // index < count()
+  // Returns the hash of the deduplication id of message `index`, which must be below count().
+  Hash128 hash(std::size_t index) const { return AppendIds{hashes}.hash_at(index); }
   void append_to(Bytes& out) const;
 };
 
@@ -378,14 +412,15 @@ struct DeadLetterRow {
   static constexpr std::string_view kRowName = "dead letter";
   Pid pid;
   std::string group;
-  std::int64_t offset = -1;  // -1 for a timer
+  std::int64_t offset = -1;  // offset of the failed message; -1 if the dead letter is a timer
   std::optional<Uuid> message_id;
   std::string transaction_id;
   Bytes payload;
   std::string error;
   std::uint32_t retry_count = 0;
   std::int64_t failed_at = 0;
-  // Version 2. `message_id` and `payload` are empty: the log keeps the message at `offset` for this row.
+  // If true, this dead letter has no copy of its message: `message_id` and `payload` are empty, and the log
+  // keeps the message at `offset`. Added in row version 2.
   bool in_log = false;
 
   bool operator==(const DeadLetterRow&) const = default;
@@ -408,15 +443,16 @@ struct DeadLetterHead {
   bool in_log = false;
 };
 
-// A message that waits for another delivery to one group. The key has its offset.
+// A former dead letter that waits for another delivery to one consumer group. The row's key has the message's
+// offset.
 struct RedrivenRow {
   static constexpr std::string_view kRowName = "redriven message";
   std::string transaction_id;
-  // Version 2. True if the dead letter held a copy of the message, which may be the only one and is now in
-  // this row. If false, the log keeps the message for this row.
+  // True if this row has a copy of the message, taken over from its dead letter; it may be the only copy. If
+  // false, the log keeps the message for this row. Added in row version 2.
   bool has_copy = false;
   std::optional<Uuid> message_id = {};
-  Bytes payload = {};  // as in DeadLetterRow
+  Bytes payload = {};  // the message's payload if this row has a copy of it, otherwise empty
   std::int64_t failed_at = 0;
 
   std::uint8_t version() const { return has_copy ? 2 : 1; }
@@ -433,27 +469,30 @@ struct RedrivenHead {
   std::int64_t failed_at = 0;
 };
 
-// Selects the dead letters that match every part that is set.
+// Selects the dead letters to deliver again: those that match every field that is set.
 struct RedriveFilter {
   std::optional<std::string> group, partition;
-  std::optional<std::string> error;            // a substring of the error text
-  std::optional<std::string> signature;        // equals the error text without its numbers and ids
-  std::optional<std::int64_t> from_us, to_us;  // time of failure, inclusive
-  std::vector<Uuid> ids;                       // sorted; empty = any
+  std::optional<std::string> error;  // matches dead letters whose error text contains this
+  // Matches dead letters whose error text, without its numbers and ids, equals this.
+  std::optional<std::string> signature;
+  std::optional<std::int64_t> from_us, to_us;  // inclusive range of the dead letters' failure times
+  std::vector<Uuid> ids;                       // ids of the dead letters to select, sorted; empty = any
 
   bool operator==(const RedriveFilter&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(RedriveFilter, (), (group, partition, error, signature, from_us, to_us, ids))
 
-// A job that redrives the matching dead letters that failed until `created_at`.
+// A job that delivers dead letters again: those that match `filter` and failed no later than `created_at`.
 struct RedriveRow {
   static constexpr std::string_view kRowName = "redrive";
   RedriveFilter filter;
-  std::uint32_t rate = 1;  // dead letters per second
+  std::uint32_t rate = 1;  // how many dead letters the job sends back for delivery per second
   std::uint64_t redriven = 0, remaining = 0;
-  std::uint64_t skipped = 0;  // further matches, which cannot be redriven
+  std::uint64_t skipped = 0;  // dead letters that match the filter but cannot be delivered again
   std::int64_t created_at = 0, updated_at = 0;
-  std::int64_t next_step_at = 0;  // enforces `rate`, even across a change of leader
+  // The earliest time at which the job may send back more dead letters. It is stored so that `rate` holds
+  // even across a change of leader.
+  std::int64_t next_step_at = 0;
 
   bool operator==(const RedriveRow&) const = default;
 };
@@ -479,16 +518,16 @@ struct TimerRow {
   std::int64_t deliver_at = 0;
   std::optional<std::int64_t> visible_at;
   Bytes payload;
-  bool raw = false;        // `payload` is not JSON
-  bool encrypted = false;  // `payload` is an encryption envelope
+  bool raw = false;        // the timer's `payload` is arbitrary bytes instead of JSON
+  bool encrypted = false;  // the timer's `payload` is stored encrypted
   std::string transaction_id;
   Uuid message_id;
   std::uint32_t attempts = 0;
   std::optional<std::string> last_error;
   std::optional<std::string> producer_sub;
   std::int64_t created = 0;
-  // When the timer was last scheduled. An erasure that is repeated after a restore takes this as the age of
-  // the payload.
+  // When the timer was last scheduled. If a request to erase a partition's data is repeated after a restore
+  // from backup, this time decides whether the timer's payload is old enough to be erased.
   std::int64_t updated = 0;
 
   std::int64_t due() const { return visible_at && *visible_at > deliver_at ? *visible_at : deliver_at; }
@@ -513,7 +552,7 @@ BOOST_DESCRIBE_STRUCT(StreamsQueryRow, (), (name, source, sink, config_hash, cre
 
 struct StreamsStateRow {
   static constexpr std::string_view kRowName = "streams state";
-  Bytes value;  // JSON text
+  Bytes value;  // the value of one state key of a streams query, as JSON text
   std::int64_t updated = 0;
 
   bool operator==(const StreamsStateRow&) const = default;
@@ -522,8 +561,8 @@ BOOST_DESCRIBE_STRUCT(StreamsStateRow, (), (value, updated))
 
 enum class EphemeralPolicy : std::uint8_t { reject = 0, drop_oldest = 1 };
 BOOST_DESCRIBE_ENUM(EphemeralPolicy, reject, drop_oldest)
-// A declared in-memory queue. 0 means the node's default for bytes, length, lease and retry limit, and off
-// for the others.
+// The options of an ephemeral queue, whose messages are only in memory. 0 means the node's default for bytes,
+// length, lease and retry limit, and off for the others.
 struct EphemeralRow {
   static constexpr std::string_view kRowName = "ephemeral queue";
   std::int64_t max_bytes = 0;
@@ -542,15 +581,15 @@ BOOST_DESCRIBE_STRUCT(EphemeralRow, (),
                       (max_bytes, max_length, policy, ttl_seconds, lease_seconds, retry_limit, window_ms,
                        window_count, created))
 
-// A trace event. The key identifies the message.
+// An event that a client has recorded to trace a message. The row's key identifies the message.
 struct TraceRow {
   static constexpr std::string_view kRowName = "trace";
-  Uuid id;        // event id
-  Uuid trace_id;  // supplied by the client
+  Uuid id;        // identifies this trace event
+  Uuid trace_id;  // the trace id that the client supplied with the event
   std::string event_type;
-  Bytes data;  // JSON text
+  Bytes data;  // the data that the client attached to the trace event, as JSON text
   std::optional<std::string> message_id, group, worker;
-  std::vector<std::string> names;  // distinct
+  std::vector<std::string> names;  // the distinct names under which the trace event can be looked up
   std::int64_t created_at = 0;
 
   bool operator==(const TraceRow&) const = default;
@@ -584,24 +623,29 @@ struct GarbageRow {
   static constexpr std::string_view kRowName = "garbage";
   std::int64_t deleted_at = 0;
   GarbageScope scope = GarbageScope::queue;
-  std::string name;                // group name, or empty for other scopes
-  std::optional<Uuid> queue_uuid;  // for scope queue
-  std::optional<Bytes> resume;     // where the next DeleteChunk resumes
+  std::string name;  // name of the deleted consumer group; empty if a queue or tenant was deleted
+  std::optional<Uuid> queue_uuid;  // identifies the deleted queue, if a queue was deleted
+  // The stage at which the stepwise removal of a deleted partition's rows resumes.
+  std::optional<Bytes> resume;
 
   bool operator==(const GarbageRow&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(GarbageRow, (), (deleted_at, scope, name, queue_uuid, resume))
 
-Bytes encode_i64_row(std::int64_t value);  // counters, and the values of some flags
+// Encodes an integer as a row's value, such as a counter or the last producer id.
+Bytes encode_i64_row(std::int64_t value);
 Result<std::int64_t> decode_i64_row(BytesView bytes);
-inline constexpr std::size_t kBytesRowHeadBytes = 5;  // in a row of Bytes, the version and the length
+// The size of the version byte and the length that precede the contents in an encoded row of type Bytes.
+inline constexpr std::size_t kBytesRowHeadBytes = 5;
 
 Bytes encode_meta_u64(std::uint64_t value);
 Result<std::uint64_t> decode_meta_u64(BytesView bytes);
 Bytes encode_meta_i64(std::int64_t value);
-Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values);  // qlog_files
+// Encodes a list of numbers for the table `meta`, such as the ids of a log's files.
+Bytes encode_meta_u32_list(const std::vector<std::uint32_t>& values);
 Result<std::vector<std::uint32_t>> decode_meta_u32_list(BytesView bytes);
-Bytes encode_meta_u64_list(const std::vector<std::uint64_t>& values);  // term_starts
+// Encodes a list of numbers for the table `meta`, such as the first index of each Raft term.
+Bytes encode_meta_u64_list(const std::vector<std::uint64_t>& values);
 Result<std::vector<std::uint64_t>> decode_meta_u64_list(BytesView bytes);
 
 }  // namespace queen::store

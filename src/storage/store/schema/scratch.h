@@ -18,7 +18,8 @@ Encoded scratch_key(const Key& fields) {
   return {key};
 }
 
-// Like scratch_key(), for a row. The row must be small, because the buffer is never freed.
+// Encodes a row into a thread-local buffer, which is valid until the thread's next call for the same type of
+// row. The row must be small, because the buffer is never freed.
 template <class Row>
 BytesView scratch_row(const Row& row) {
   static thread_local Bytes value;

@@ -7,7 +7,8 @@
 namespace queen::store {
 namespace {
 
-// Returns the first `limit` keys that have the bytes `owner` in their owner field.
+// Returns the first `limit` keys of the table that belong to `owner`, an encoded tenant, queue or partition
+// id.
 std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, BytesView owner,
                                    std::size_t limit) {
   const std::size_t offset = table.owner_field.offset;
@@ -21,8 +22,9 @@ std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, Byte
         found.emplace_back(key);
         return found.size() < limit;
       }
-      // `head` is the fields before the owner. Seek to the owner's rows with this head or, if the scan is
-      // already past them, to the next head.
+      // This key belongs to another tenant, queue or partition than `owner`, and `head` is its fields before
+      // the one that names it. Seek to the rows of `owner` with this head or, if the scan is already past
+      // them, to the next head.
       next = rest < owner ? Bytes(head).append(owner) : detail::prefix_successor(head).value_or(Bytes());
       return false;
     });

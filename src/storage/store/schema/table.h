@@ -15,22 +15,23 @@
 
 namespace queen::store {
 
-// What a row belongs to, and is deleted with. Its memory is charged to the owner's tenant, or for `node` to
-// the default tenant.
+// What a table's rows belong to, and are deleted with. A row's memory counts for its owner's tenant or, if
+// the owner is `node`, for the default tenant.
 enum class Owner : std::uint8_t {
   node,
-  tenant,     // the key has the field `tenant`
-  queue,      // the key has the fields `tenant` and `queue`
-  partition,  // the key has a Pid
-  row,        // a row of another table, whose effects also write and erase this one
+  tenant,     // rows belong to the tenant in their key's field `tenant`
+  queue,      // rows belong to the queue in their key's fields `tenant` and `queue`
+  partition,  // rows belong to the partition whose id is in their key
+  row,        // each row belongs to a row of another table, and is written and erased with it
 };
 
-// What the erasure of an entity does to the table (docs/internals/erasure.md).
+// What a request to erase the data of one partition name (an entity, such as a user) does to a table. See
+// docs/internals/erasure.md.
 enum class OnErase : std::uint8_t {
-  unaffected,  // it has no data of an entity
-  removed,     // by a step in machine/commands/erasure.cc
-  reported,    // it may keep data of the entity, and a sentence in api/routes/erasures.cc says so
-  follows,     // it is an index, and its rows go or stay with those that they refer to
+  unaffected,  // the table has no data of the erased partition
+  removed,     // the erased partition's rows are removed, by machine/commands/erasure.cc
+  reported,    // the table may keep data of the erased partition, and api/routes/erasures.cc says so
+  follows,     // the table is an index, whose rows are erased or kept with those that they refer to
 };
 
 // Where the encoded key or value of a row names its tenant or partition. Only fields of fixed size may
@@ -41,14 +42,16 @@ struct OwnerField {
     tenant,
     tenant_and_queue,
     pid,
-    tenant_in_value,  // the value is a key of another table, which begins with the tenant
+    tenant_in_value,  // the row's value is a key of another table, and begins with the tenant
   };
   Kind kind = Kind::none;
-  std::size_t offset = 0;  // in the key, or for tenant_in_value in the value
+  // The byte offset of the row's tenant or partition id in its key or, for `tenant_in_value`, in its value.
+  std::size_t offset = 0;
 };
 
-// The part of a table that does not depend on its types. The keys that it takes and returns are encoded. Its
-// methods, and those of Table that take a view, are for tables of TableKind::ordered.
+// The part of a table's declaration that does not depend on its key and row types. It takes and returns
+// encoded keys. Its methods, and those of Table that take a view, work only for tables that are held encoded
+// in memory (TableKind::ordered).
 struct AnyTable {
   static constexpr std::size_t kAll = SIZE_MAX;
 
@@ -56,13 +59,14 @@ struct AnyTable {
   Owner owner{};
   OnErase on_erase{};
   OwnerField owner_field;
-  bool has_group = false;  // the key has the field `group`
+  bool has_group = false;  // whether the table's key has a field `group`, which names a consumer group
 
   constexpr bool ordered() const { return kind_of(keyspace) == TableKind::ordered; }
   // Returns the number of rows with `prefix`, counting no further than `count_max`, which is positive.
   std::size_t count(const View& view, BytesView prefix, std::size_t count_max = kAll) const;
-  // These return the first `limit` keys that match, in ascending order. If fields precede the owner in the
-  // key, each distinct value of them costs one or two seeks.
+  // These return, in ascending order, the first `limit` keys that have the prefix or belong to the tenant,
+  // queue or partition. If other fields precede the tenant or partition in the key, each distinct value of
+  // them costs one or two seeks.
   std::vector<Bytes> keys(const View& view, BytesView prefix, std::size_t limit = kAll) const;
   std::vector<Bytes> keys_of_tenant(const View& view, std::string_view tenant,
                                     std::size_t limit = kAll) const;
@@ -90,13 +94,13 @@ struct RowCodec<EmptyRow> {
   static Result<EmptyRow> decode(BytesView bytes);
 };
 
-// Whether `Visit` takes `Arguments`, with or without a View before them.
+// Whether a visitor of type `Visit` can be called with `Arguments`, optionally preceded by a View.
 template <class Visit, class... Arguments>
 concept Takes = std::is_invocable_v<const Visit&, Arguments...> ||
                 std::is_invocable_v<const Visit&, const View&, Arguments...>;
 
-// Calls a visitor that satisfies Takes, and returns whether the scan continues. A visitor that returns void
-// always continues it.
+// Calls a scan's visitor, passing `view` first if it wants one, and returns whether the scan continues. A
+// visitor that returns void always continues it.
 template <class Visit, class... Arguments>
   requires Takes<Visit, Arguments...>
 bool call_visitor(const View& view, const Visit& visit, Arguments&&... arguments) {
@@ -110,19 +114,21 @@ bool call_visitor(const View& view, const Visit& visit, Arguments&&... arguments
   }
 }
 
-// A row as a scan finds it, for a visitor that needs its bytes or decodes only some rows. Borrows from the
-// scan.
+// A row as a scan finds it, still encoded, for a visitor that needs its bytes or decodes only some rows.
+// Borrows from the scan.
 template <class Key, class Row>
 struct Stored;
 
-// `Key` is a described struct (key_codec.h). `Row` has a RowCodec (rows.h).
+// Reads and writes one table of the store with typed keys and rows. `Key` is a struct listed with
+// BOOST_DESCRIBE_STRUCT (see key_codec.h), and `Row` has a RowCodec (see rows.h).
 template <class Key, class Row>
 class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
  public:
   using KeyType = Key;
   using RowType = Row;
 
-  // No argument has a default, so that a new table does not compile until each is decided.
+  // No argument has a default, so that whoever adds a table must decide what its rows are deleted with, and
+  // what a request to erase data does to them.
   constexpr Table(Keyspace number, Owner belongs_to, OnErase erasure)
       : AnyTable{number, belongs_to, erasure, find_owner(), has_field("group")} {}
 
@@ -132,13 +138,14 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     if (!parsed) abort_on(damage(encoded_key, kMalformedKey));
     return *std::move(parsed);
   }
-  // Decodes a value that was read from the table: the row, or a view of it such as DeadLetterHead.
+  // Decodes a value that was read from the table, as a Row or as a non-copying view of one, such as
+  // DeadLetterHead.
   template <class Part = Row>
   Part row_of(BytesView value) const {
     return intact(decode_row<Part>(value));
   }
 
-  // Returns the encoded row; see View::find().
+  // Returns the row's encoded value, or nullopt. It is valid until the view changes; see View::find().
   std::optional<BytesView> find(const View& view, const KeyOf<Key>& at) const {
     return view.find(keyspace, at.bytes());
   }
@@ -151,11 +158,11 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     return std::optional<Row>(*std::move(row));
   }
   std::optional<Row> get(const View& view, const KeyOf<Key>& at) const { return intact(try_get(view, at)); }
-  // The key must have at most kKeyBytesMax bytes.
+  // Inserts or replaces a row. The encoded key must have at most kKeyBytesMax bytes.
   void put(View& view, const KeyOf<Key>& at, const Row& row) const {
     view.put(keyspace, at.bytes(), this->encode(row));
   }
-  // Returns false if the row did not exist.
+  // Erases the row. Returns false if it did not exist.
   bool erase(View& view, const KeyOf<Key>& at) const { return view.erase(keyspace, at.bytes()); }
 
   // Visits the rows whose key starts with `start` and is at least `from`, in key order, until `visit` returns
@@ -172,14 +179,15 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     intact(try_each(view, start, from, visit));
   }
   void each(const View& view, BytesView start, const auto& visit) const { each(view, start, {}, visit); }
-  // Decodes one row as `visit` requires and calls `visit`, as each() does for every row.
+  // Decodes as much of one row as `visit` takes (key, row, both or neither), and calls `visit`. Returns
+  // whether a scan should continue.
   bool visit_one(const View& view, const auto& visit, BytesView encoded_key, BytesView value) const {
     Status status;
     const bool more = try_visit(view, visit, encoded_key, value, status);
     intact(std::move(status));
     return more;
   }
-  // Returns the key that each() would visit first.
+  // Returns the lowest key that starts with `start` and is at least `from`, if any.
   std::optional<Key> first(const View& view, BytesView start, BytesView from = {}) const {
     std::optional<Key> found;
     each(view, start, from, [&](Key fields) {
@@ -226,8 +234,8 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     return false;
   }
 
-  // Finds the field of the key that names the row's tenant or partition. A raw field named `key` holds a key
-  // of another table, which begins with the tenant.
+  // Finds the field of the key that names the row's tenant or partition. An unescaped field named `key` also
+  // counts: it holds a key of another table, which begins with the tenant.
   static constexpr OwnerField find_owner() {
     using Kind = OwnerField::Kind;
     constexpr auto& kAllFields = Table::kFields;
@@ -250,14 +258,14 @@ struct Stored {
   BytesView encoded_key, value;
 
   Key key() const { return table.fields_of(encoded_key); }
-  // See Table::row_of().
+  // Decodes the value, as a Row or as a non-copying view of one.
   template <class Part = Row>
   Part row() const {
     return table.template row_of<Part>(value);
   }
 };
 
-// A list of tables that keeps their types.
+// A compile-time list of tables that keeps each table's key and row types.
 template <const auto&... kMembers>
 struct TableList {
   static constexpr std::array<AnyTable, sizeof...(kMembers)> kAny{static_cast<const AnyTable&>(kMembers)...};

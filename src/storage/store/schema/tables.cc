@@ -44,7 +44,7 @@ constexpr std::array kMetaNumbers = {kMetaAppliedIndex,  kMetaAppliedTerm,      
                                      kMetaKvVersionNext, kMetaLastNowUs,        kMetaMaxCreatedAtUs,
                                      kMetaDurableIndex,  kMetaQlogDurableIndex, kMetaStoreFormat};
 
-// `term_starts` is a list of pairs: the index of a term's first entry, and the term.
+// Validates the stored list of Raft term starts, which has pairs of a term's first entry index and the term.
 Status check_term_starts(BytesView value) {
   const auto numbers = decode_meta_u64_list(value);
   if (!numbers) return numbers.error();
@@ -72,7 +72,8 @@ Status check_meta(BytesView key, BytesView value) {
   return invalid_row("the file ids are not in ascending order");
 }
 
-// `meta` values and the empty values of index tables have no version byte.
+// Returns whether the value starts with a version byte. Those of the table `meta` and the empty values of
+// index tables do not.
 bool has_version(Keyspace keyspace, BytesView value) {
   return keyspace != Keyspace::meta && !value.empty();
 }

@@ -24,11 +24,12 @@ inline constexpr Table<QueueKey, QueueRow> kQueues{Keyspace::queues, Owner::tena
 // One row per registered consumer group, by tenant, queue and name: its kind and where it starts to read.
 inline constexpr Table<GroupKey, GroupRow> kGroups{Keyspace::groups, Owner::queue, OnErase::unaffected};
 
-// One row per partition, by pid: its names, and its first and last offsets.
+// One row per partition, by partition id: its names, and its first and last offsets.
 inline constexpr Table<PidKey, PartitionRow> kPartitions{Keyspace::partitions, Owner::queue,
                                                          OnErase::reported};
 
-// One row per partition and group that has read it, by pid and group: the position, lease and retry state.
+// One row per partition and consumer group that has read it, by partition id and group: the position, lease
+// and retry state.
 inline constexpr Table<CursorKey, CursorRow> kCursors{Keyspace::cursors, Owner::partition, OnErase::removed};
 
 // One row per append, by partition and first offset: its last offset, its time and the hashes of its
@@ -38,7 +39,8 @@ inline constexpr Table<AppendKey, AppendRow> kAppends{Keyspace::txns, Owner::par
 // One row per dead letter, by tenant, queue and id: which message failed, for which group, and why.
 inline constexpr Table<DlqKey, DeadLetterRow> kDlq{Keyspace::dlq, Owner::queue, OnErase::removed};
 
-// An index of kDlq. One row per message and group, by pid, group and offset: the ids of its dead letters.
+// An index of the dead letters. One row per message and group, by partition id, group and offset: the ids of
+// its dead letters.
 inline constexpr Table<DlqByPosKey, std::vector<Uuid>> kDlqByPos{Keyspace::dlq_by_pos, Owner::partition,
                                                                  OnErase::follows};
 
@@ -58,11 +60,11 @@ inline constexpr Table<TimerDueKey, EmptyRow> kTimersDue{Keyspace::timers_due, O
 inline constexpr Table<CounterKey, std::int64_t> kCounters{Keyspace::counters, Owner::queue,
                                                            OnErase::unaffected};
 
-// One row per streams query, by tenant and id: its name, its source and its sink.
+// One row per stream-processing query, by tenant and id: its name, its source and its sink.
 inline constexpr Table<StreamsQueryKey, StreamsQueryRow> kStreamsQueries{Keyspace::streams_queries,
                                                                          Owner::tenant, OnErase::unaffected};
 
-// One row per state key of a streams query, by query id, pid and key: a JSON value.
+// One row per state key of a stream-processing query, by query id, partition id and key: a JSON value.
 inline constexpr Table<StreamsStateKey, StreamsStateRow> kStreamsState{Keyspace::streams_state,
                                                                        Owner::partition, OnErase::removed};
 
@@ -76,11 +78,12 @@ inline constexpr Table<QuotaKey, QuotaRow> kQuotas{Keyspace::quotas, Owner::tena
 inline constexpr Table<QueueKey, EphemeralRow> kEphConfig{Keyspace::eph_config, Owner::tenant,
                                                           OnErase::unaffected};
 
-// One row per trace event of a message, by tenant, pid, transaction id and sequence number.
+// One row per trace event of a message, by tenant, partition id, the message's transaction id and sequence
+// number.
 inline constexpr Table<TraceKey, TraceRow> kTraces{Keyspace::traces, Owner::tenant, OnErase::removed};
 
-// An index of kTraces. One row per name of an event, by tenant, name, time and id: the event's key in
-// kTraces.
+// An index of the trace events. One row for each name under which an event can be looked up, by tenant, name,
+// time and id: the event's key in kTraces.
 inline constexpr Table<TraceNameKey, Bytes> kTraceNames{Keyspace::trace_names, Owner::row, OnErase::follows};
 
 // An index of kTraces. One row per event, by time and id, for removing the oldest: the event's key in
@@ -88,22 +91,24 @@ inline constexpr Table<TraceNameKey, Bytes> kTraceNames{Keyspace::trace_names, O
 inline constexpr Table<TraceExpiryKey, Bytes> kTraceExpiry{Keyspace::trace_expiry, Owner::row,
                                                            OnErase::follows};
 
-// One row per partition that still has rows of a deleted queue, tenant or group, by pid: what was deleted,
-// and where the removal of those rows resumes.
+// One row per partition that still has rows of a deleted queue, tenant or group, by partition id: what was
+// deleted, and where the removal of those rows resumes.
 inline constexpr Table<PidKey, GarbageRow> kGarbage{Keyspace::garbage, Owner::partition, OnErase::unaffected};
 
-// One row per redrive job, by state, tenant, queue and id: which dead letters it selects, and its progress.
+// One row per job that delivers dead letters again, by state, tenant, queue and id: which dead letters it
+// selects, and its progress.
 inline constexpr Table<RedriveKey, RedriveRow> kRedrives{Keyspace::redrives, Owner::queue, OnErase::reported};
 
-// One row per redriven message that waits for another delivery to a group, by pid, group and offset.
+// One row per former dead letter that waits for another delivery to a group, by partition id, group and
+// offset.
 inline constexpr Table<DlqByPosKey, RedrivenRow> kRedriven{Keyspace::redriven, Owner::partition,
                                                            OnErase::removed};
 
 // One row per queue that is a Kafka topic, by tenant and name: its partitioning and its topic configs.
 inline constexpr Table<QueueKey, TopicRow> kTopics{Keyspace::topics, Owner::queue, OnErase::unaffected};
 
-// One row per idempotent Kafka producer and partition, by tenant, producer id, topic, partition and sender:
-// the sequence numbers of its last batches, by which a retried batch is recognised.
+// One row per idempotent Kafka producer and partition, by tenant, producer id, topic, partition and the
+// client's credentials: the sequence numbers of its last batches, by which a retried batch is recognised.
 inline constexpr Table<SequenceKey, SequenceRow> kSequences{Keyspace::sequences, Owner::tenant,
                                                             OnErase::unaffected};
 
@@ -115,25 +120,26 @@ inline constexpr Table<TransactorKey, TransactorRow> kTransactors{Keyspace::tran
 // group, producer id and number.
 inline constexpr Table<StagedKey, StagedRow> kStaged{Keyspace::staged, Owner::row, OnErase::removed};
 
-// An index of kSequences and kTransactors. One empty row for each of their rows, by table, expiry time and
-// key.
+// An index for expiring idempotent producers (kSequences) and transactional ids (kTransactors). One empty row
+// for each of their rows, by table, expiry time and key.
 inline constexpr Table<ProducerExpiryKey, EmptyRow> kProducerExpiry{Keyspace::producer_expiry, Owner::row,
                                                                     OnErase::follows};
 
-// One row per erased partition name, by stage, tenant, queue and hash of the name: the progress and the
-// receipt of its last erasure.
+// One row per partition name whose data was erased on request, by stage, tenant, queue and hash of the name:
+// the progress of its last erasure, and what that removed.
 inline constexpr Table<ErasureKey, ErasureRow> kErasures{Keyspace::erasures, Owner::tenant,
                                                          OnErase::reported};
 
-// One row per partition of a compacted topic that the log cleaner has worked on, by pid: where the records
-// are that it has kept below the partition start.
+// One row per partition of a compacted topic that the log cleaner has worked on, by partition id: where the
+// records are that the cleaner has kept below the partition's first retained offset.
 inline constexpr Table<PidKey, BaseRow> kBases{Keyspace::bases, Owner::partition, OnErase::removed};
 
-// An index of kBases. One empty row per chain of blocks, by the chain's own pid and then its partition's pid.
+// Maps the separate id under which a partition's compacted records are logged back to the partition. One
+// empty row per such id, by that id and then the partition's.
 inline constexpr Table<BaseOwnerKey, EmptyRow> kBaseOwners{Keyspace::base_owners, Owner::row,
                                                            OnErase::follows};
 
-// One row per range of offsets of a Kafka partition, by pid and first offset: an upper bound on the
+// One row per range of offsets of a Kafka partition, by partition id and first offset: an upper bound on the
 // timestamps of its records, for searches by time.
 inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index, Owner::partition,
                                                            OnErase::removed};
@@ -143,7 +149,8 @@ inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index,
 inline constexpr Table<GroupKey, std::int64_t> kGroupRates{Keyspace::group_rates, Owner::queue,
                                                            OnErase::unaffected};
 
-// All tables, in the order of their numbers, which is also the order in which apply deletes their rows.
+// All tables, in the order of their numbers, which is also the order in which the deletion of a tenant, queue
+// or partition removes their rows.
 inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kAppends, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
@@ -151,7 +158,8 @@ inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kAppends, kD
                            kBaseOwners, kTimeIndex, kGroupRates>
     kTables{};
 
-// Visits the partition's ranges that begin below the offset `end`, newest first, until `visit` returns false.
+// Visits the partition's entries in the time index (ranges of offsets with their latest timestamp) that begin
+// below the offset `end`, newest first, until `visit` returns false.
 void each_time_range(const View& view, Pid pid, std::int64_t end, const auto& visit) {
   while (end > 0) {
     const auto row =
@@ -171,7 +179,8 @@ constexpr bool handles_all(const auto& handled, bool (*needs)(const AnyTable&)) 
   });
 }
 
-// Calls `visit(std::optional<Key>, Result<Row>)` with the types of the table. Does nothing for `meta`.
+// Decodes a row with the key and row types of its table, and calls `visit(std::optional<Key>, Result<Row>)`.
+// Does nothing for the table `meta`, whose rows have no common type.
 void visit_row(Keyspace keyspace, BytesView key, BytesView value, const auto& visit) {
   kTables.any([&](const auto& table) {
     if (table.keyspace == keyspace) visit(table.parse(key), table.decode(value));
@@ -185,10 +194,10 @@ Status check_row(Keyspace keyspace, BytesView key, BytesView value);
 // Detects rows of an incompatible build before they are used, by decoding one per table and version byte.
 class RowVersionCheck {
  public:
-  // `path` is used in error messages.
+  // `path` names the checkpoint file in error messages.
   explicit RowVersionCheck(std::string path) : path_(std::move(path)) {}
-  // Checks one row, as a CheckpointFile::RowVisitor. Errors: corrupt (names the table, key, version and
-  // remedy).
+  // Decodes a checkpoint row if it is the first with its table and version byte. Usable as a
+  // CheckpointFile::RowVisitor. Errors: corrupt (names the table, key, version and remedy).
   Status operator()(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
 
  private:

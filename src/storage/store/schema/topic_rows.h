@@ -26,11 +26,12 @@ BOOST_DESCRIBE_STRUCT(TopicConfig, (), (name, value))
 // The properties that a queue has as a Kafka topic. The row has the same key as the queue's.
 struct TopicRow {
   static constexpr std::string_view kRowName = "topic";
-  bool keyed = false;                     // a record's key, and not a number, names its partition
-  std::int32_t partitions = 1;            // as Kafka clients see them
-  std::vector<TopicConfig> configs = {};  // those that were set, sorted by name
+  // Whether a record goes to the partition named after its key, instead of a numbered partition.
+  bool keyed = false;
+  std::int32_t partitions = 1;            // the number of partitions that Kafka clients see
+  std::vector<TopicConfig> configs = {};  // the topic configs that were set explicitly, sorted by name
 
-  // The result borrows from the row.
+  // Returns the value of a topic config, or nullopt if it was not set. The result borrows from the row.
   std::optional<std::string_view> config(std::string_view name) const;
 
   bool operator==(const TopicRow&) const = default;
@@ -38,9 +39,9 @@ struct TopicRow {
 };
 BOOST_DESCRIBE_STRUCT(TopicRow, (), (keyed, partitions, configs))
 
-// The timestamps of the records of an append, in ms since the epoch.
+// A summary of the Kafka timestamps of the records that one write adds to a partition, in ms since the epoch.
 struct RecordTimes {
-  std::int64_t max_ms = -1;  // the highest; -1 if no record has a timestamp
+  std::int64_t max_ms = -1;  // the highest record timestamp; -1 if no record has one
   bool untimed = false;      // at least one record has no timestamp
 
   void add(std::optional<std::int64_t> timestamp_ms) {
@@ -51,13 +52,14 @@ struct RecordTimes {
 };
 BOOST_DESCRIBE_STRUCT(RecordTimes, (), (max_ms, untimed))
 
-// Consecutive offsets of a numbered partition, and a bound on the times of their records.
+// An entry of the time index: consecutive offsets of a Kafka partition, and an upper bound on their records'
+// timestamps.
 struct TimeRange {
   static constexpr std::string_view kRowName = "time range";
   static constexpr std::int64_t kUnknown = INT64_MAX;
-  std::int64_t first = 0, end = 0;  // `end` is exclusive
-  std::int64_t max_ms = kUnknown;   // no record is later
-  std::uint64_t bytes = 0;          // about the size of the records
+  std::int64_t first = 0, end = 0;  // the range's offsets are [first, end)
+  std::int64_t max_ms = kUnknown;   // no record in the range has a later timestamp
+  std::uint64_t bytes = 0;          // approximate size of the records in the range
 
   // Extends the range backwards by `earlier`, which must end at `first`.
   void prepend(const TimeRange& earlier) {
@@ -78,7 +80,7 @@ template <>
 inline constexpr KeyEncoding kKeyEncoding<&TimeRangeKey::first> = KeyEncoding::count;
 
 struct Producer {
-  std::int64_t id = -1;  // negative = none
+  std::int64_t id = -1;  // Kafka producer id; negative = none
   std::int16_t epoch = -1;
   bool operator==(const Producer&) const = default;
 };
@@ -89,30 +91,38 @@ struct SequenceKey {
   std::int64_t producer_id = 0;
   std::string topic;
   std::int64_t partition = 0;
-  std::string sender = {};  // see machine/model/producer_id.h
+  // Identifies the client's credentials, so that a client that uses another's producer id changes only its
+  // own row. See machine/model/producer_id.h.
+  std::string sender = {};
 };
 BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition, sender))
 template <>
 inline constexpr KeyEncoding kKeyEncoding<&SequenceKey::sender> = KeyEncoding::raw;
 
 struct SequencedBatch {
-  std::int32_t first = 0, last = 0;  // sequence numbers, both inclusive; they wrap from 2^31 - 1 to 0
-  std::int64_t base_offset = -1;     // the offset that the producer was given in the response
+  // The producer's sequence numbers of the batch's first and last record. They wrap from 2^31 - 1 to 0.
+  std::int32_t first = 0, last = 0;
+  std::int64_t base_offset = -1;  // the batch's first offset, as the Produce response reported it
 };
 BOOST_DESCRIBE_STRUCT(SequencedBatch, (), (first, last, base_offset))
 
 // The last batches that a producer wrote to one Kafka partition.
 struct SequenceRow {
   static constexpr std::string_view kRowName = "sequence";
-  static constexpr std::size_t kBatchesMax = 5;  // as many as a client may have in flight
+  // How many of a producer's batches are remembered: as many as a Kafka client may have in flight.
+  static constexpr std::size_t kBatchesMax = 5;
 
   std::int64_t expires_at = 0;
   Uuid topic_id = {};
   std::int16_t epoch = 0;
-  SmallVector<SequencedBatch, kBatchesMax> batches = {};  // oldest first; at least one
-  std::int64_t written_at = 0;  // version 2: when the last batch was stored or staged; 0 = unknown
-  std::int64_t staged = 0;      // records that the last batch's transaction has staged for the partition
-  // The LogAppendTime of the last batches that were given one, oldest first.
+  // The producer's last batches in the partition, oldest first; at least one.
+  SmallVector<SequencedBatch, kBatchesMax> batches = {};
+  // When the producer's last batch was stored, or added to an open transaction; 0 = unknown. Added in row
+  // version 2.
+  std::int64_t written_at = 0;
+  // How many uncommitted records the transaction of the producer's last batch holds for the partition.
+  std::int64_t staged = 0;
+  // The Kafka LogAppendTime of each of the producer's last batches that was given one, oldest first.
   std::vector<std::int64_t> append_times_ms = {};
 
   void append_to(Bytes& out) const;
@@ -127,14 +137,15 @@ struct TransactorKey {
 };
 BOOST_DESCRIBE_STRUCT(TransactorKey, (), (tenant, transactional_id))
 
-// `idle`: the producer has had no transaction in its current epoch. `timed_out`: the broker aborted the last
-// transaction of TransactorRow::previous because of its timeout.
+// The state of a Kafka transactional id. `idle`: its producer has had no transaction in its current epoch.
+// `timed_out`: the broker aborted the last transaction, which had the previous epoch, because of its timeout.
 BOOST_DEFINE_FIXED_ENUM_CLASS(TransactorState, std::uint8_t, idle, open, committed, aborted, timed_out)
 
-// What an open transaction has staged.
+// Totals of the records and offsets that an open Kafka transaction holds until it commits.
 struct StagedTotals {
   std::uint64_t rows = 0;
-  std::uint64_t bytes = 0, writes = 0;  // what committing the transaction adds to an entry
+  // The bytes, and the number of writes, that committing the Kafka transaction adds to a log entry.
+  std::uint64_t bytes = 0, writes = 0;
   std::vector<Uuid> topics = {};
   std::vector<std::string> groups = {};
 };
@@ -143,9 +154,10 @@ BOOST_DESCRIBE_STRUCT(StagedTotals, (), (rows, bytes, writes, topics, groups))
 // A transactional id, its producer and its current or last transaction.
 struct TransactorRow {
   static constexpr std::string_view kRowName = "transactor";
-  std::int64_t expires_at = 0;  // an open transaction is then aborted; otherwise the row is deleted
+  // At this time an open Kafka transaction is aborted or, if none is open, the transactional id is deleted.
+  std::int64_t expires_at = 0;
   Producer producer = {};
-  std::optional<Producer> previous = {};  // the same client before its epoch was raised
+  std::optional<Producer> previous = {};  // the client's producer id and epoch before the epoch was raised
   std::int32_t timeout_ms = 0;
   TransactorState state = TransactorState::idle;
   StagedTotals staged = {};
@@ -156,19 +168,19 @@ struct TransactorRow {
 };
 BOOST_DESCRIBE_STRUCT(TransactorRow, (), (expires_at, producer, previous, timeout_ms, state, staged))
 
-// The group precedes the producer, so that the offsets staged for a group can be found. It is empty in the
-// key of a record batch.
+// The key of uncommitted data of a Kafka transaction. The consumer group precedes the producer, so that the
+// uncommitted offsets of a group can be found. The group is empty in the key of a record batch.
 struct StagedKey {
   std::string tenant, group;
   std::int64_t producer_id = 0;
-  std::uint64_t number = 0;  // counts the rows of the transaction
+  std::uint64_t number = 0;  // numbers the batches and offset commits within one Kafka transaction
 };
 BOOST_DESCRIBE_STRUCT(StagedKey, (), (tenant, group, producer_id, number))
 
-// The messages for one partition, as the log will store them.
+// The uncommitted messages of a Kafka transaction for one partition, encoded as the log will store them.
 struct StagedAppend {
   std::string partition;
-  SharedBytes hashes, frames;  // its AppendIds, and its payload section
+  SharedBytes hashes, frames;  // the messages' deduplication ids (see AppendIds), and the encoded messages
   bool compressed = false;
   std::uint32_t raw_bytes = 0;
 };
@@ -189,16 +201,21 @@ struct StagedRow {
   Uuid topic_id;
   std::vector<StagedAppend> appends = {};
   std::vector<StagedOffset> offsets = {};
-  std::optional<RecordTimes> times = {};  // of the staged records, if the topic has numbered partitions
+  // The timestamps of the uncommitted records. Set only if the topic's partitions are numbered, and not named
+  // after record keys.
+  std::optional<RecordTimes> times = {};
 
-  std::uint8_t version() const;  // 3 if it has times, or else 2 if it has a stored batch
+  // Returns the version of the row's encoding: 3 if it has `times`, else 2 if it has a Kafka batch that is
+  // stored whole, else 1.
+  std::uint8_t version() const;
   bool valid() const { return !topic.empty(); }
 };
 BOOST_DESCRIBE_STRUCT(StagedRow, (), (topic, topic_id, appends, offsets, times))
 // Returns the topic of an encoded StagedRow without decoding its records. Borrows from `row`.
 std::string_view staged_topic(BytesView row);
 
-// Orders the rows of `sequences` and `transactors` by their `expires_at`.
+// The key of the index that orders idempotent producers (`sequences`) and transactional ids (`transactors`)
+// by their expiry time.
 struct ProducerExpiryKey {
   Keyspace table = Keyspace::sequences;
   std::int64_t expires_at = 0;

@@ -27,7 +27,8 @@ constexpr std::size_t kSuffixLowMax = 15;
 constexpr unsigned kStoredBits = 10;
 constexpr std::size_t kNarrowBytes = 10;
 constexpr std::size_t kWideBytes = 11;
-// A small number of size classes lets blocks reuse each other's freed memory.
+// Block sizes are rounded up to these steps. Having few size classes lets blocks reuse each other's freed
+// memory.
 constexpr std::size_t kSmallStepBytes = 64;
 constexpr std::size_t kStepBytes = 256;
 
@@ -149,7 +150,8 @@ Block& Block::operator=(Block&& other) noexcept {
 
 std::size_t Block::bytes_with_prefix(std::size_t prefix_bytes) const {
   if (prefix_bytes >= prefix_bytes_) return bytes();
-  // A longer suffix may also need a wide header.
+  // Each row's key suffix grows by the bytes that the shared prefix loses, and its header may grow by one
+  // byte.
   return bytes() + count_ * (prefix_bytes_ - prefix_bytes + 1);
 }
 std::size_t Block::bytes_with(BytesView key, BytesView value) const {
@@ -185,7 +187,7 @@ Block::Position Block::find(BytesView key) const {
   std::size_t high = count_;
   while (low < high) {
     const std::size_t middle = (low + high) / 2;
-    // The rows are rarely cached, so start loading both candidates of the next step.
+    // The rows are rarely in the CPU cache, so prefetch both rows that the binary search may compare next.
     __builtin_prefetch(row((low + middle) / 2));
     __builtin_prefetch(row((middle + high) / 2));
     const int order = compare(suffix_at(middle), suffix);
@@ -222,7 +224,7 @@ void Block::set_mark(std::size_t index, Mark mark) {
 }
 
 void Block::open_slot(std::size_t index) {
-  char* end = slot(count_) + slot_bytes(1);  // lowest slot in use
+  char* end = slot(count_) + slot_bytes(1);  // lowest address of the array of row offsets, which grows down
   std::memmove(end - slot_bytes(1), end, slot_bytes(count_ - index));
   ++count_;
 }
@@ -250,7 +252,8 @@ void Block::begin(BytesView prefix, std::size_t capacity) {
 }
 
 void Block::append_moved(const Block& other, std::size_t from, std::size_t to) {
-  // One block's prefix is a prefix of the other's.
+  // The shared key prefix of one of the two blocks starts with that of the other, so the shorter is common to
+  // both.
   const std::size_t same = std::min(prefix_bytes_, other.prefix_bytes_);
   const BytesView lead = other.prefix().substr(same);
   const std::size_t skip = prefix_bytes_ - same;
@@ -278,7 +281,7 @@ std::size_t Block::bytes_of(std::size_t from, std::size_t to, std::size_t prefix
   return out;
 }
 
-// Packs the rows into a fresh allocation.
+// Copies the block's rows, without the holes between them, into a new allocation of `capacity` bytes.
 void Block::rebuild(std::size_t capacity) {
   Block fresh;
   fresh.begin(prefix(), capacity);
@@ -296,8 +299,8 @@ void Block::rebuild(std::size_t capacity) {
   *this = std::move(fresh);
 }
 
-// Packs the rows in place. Rows that change size often leave holes all the time, and moving to a new
-// allocation each time would cost more cache misses.
+// Removes the holes between the block's rows, in place. Rows that often change size leave holes all the time,
+// and moving to a new allocation each time would cost more cache misses.
 void Block::close_holes() {
   std::array<char, kBlockBytes> rows;
   std::size_t size = 0;
@@ -371,7 +374,7 @@ void Block::replace(std::size_t index, BytesView value, std::uint64_t checksum) 
   if (old.external) std::free(load_pointer(stored));
 
   if (header.row_bytes() <= old.row_bytes()) {
-    // The header may shrink, so move the suffix before writing the value.
+    // The row's header may shrink, so move the key suffix that follows it before writing the new value.
     std::memmove(at + header.bytes(), at + old.bytes(), old.suffix_bytes);
     write(at, header);
     copy(bytes, at + header.bytes() + header.suffix_bytes);
@@ -379,7 +382,8 @@ void Block::replace(std::size_t index, BytesView value, std::uint64_t checksum) 
     return;
   }
 
-  // Empty the old row first, so that a rebuild does not see a freed external pointer.
+  // Give the old row an empty value first. reserve() may rebuild the block, and must not find a pointer to
+  // the separately allocated value that was just freed.
   write(at, header_for(old.suffix_bytes, {}, 0, old.mark));
   holes_ = static_cast<std::uint16_t>(holes_ + old.row_bytes() - parse(at).row_bytes());
   std::memmove(at + parse(at).bytes(), at + old.bytes(), old.suffix_bytes);

@@ -9,10 +9,11 @@
 namespace queen::store::detail {
 
 inline constexpr std::size_t kInlineValueBytesMax = 512;
-// Blocks split above this size, which is one page including allocator overhead.
+// A block of an in-memory table is split above this size, which is one page including allocator overhead.
 inline constexpr std::size_t kBlockBytes = 4080;
 
-// Whether a row is dirty, and the parity of the generation that changed it (see Table).
+// Whether a row has a change that no checkpoint has copied yet and, if so, whether that was made in an odd or
+// an even interval between checkpoints (see Table).
 enum class Mark : std::uint8_t { clean = 0, odd = 1, even = 2 };
 
 class Block {
@@ -23,15 +24,16 @@ class Block {
   Block& operator=(Block&& other) noexcept;
 
   std::size_t count() const { return count_; }
-  // Returns the bytes in use, excluding holes and free space.
+  // Returns the bytes of the block that are in use, excluding free space and the holes left by changed rows.
   std::size_t bytes() const { return used_ - holes_ + slot_bytes(count_); }
   std::size_t allocated_bytes() const { return capacity_; }
   bool overfull() const { return bytes() > kBlockBytes && count() > 1; }
-  // Returns an upper bound on bytes() after inserting this row.
+  // Returns an upper bound on the block's used bytes after inserting a row with this key and value.
   std::size_t bytes_with(BytesView key, BytesView value) const;
-  // Returns an upper bound on bytes() after shortening the shared prefix to `prefix_bytes`.
+  // Returns an upper bound on the block's used bytes after the key prefix that its rows share is shortened to
+  // `prefix_bytes`.
   std::size_t bytes_with_prefix(std::size_t prefix_bytes) const;
-  // Returns how many leading bytes of `key` match the shared prefix.
+  // Returns how many leading bytes of `key` match the prefix that all keys of the block share.
   std::size_t shared_with(BytesView key) const;
   std::size_t shared_with(const Block& other) const { return shared_with(other.prefix()); }
 
@@ -42,9 +44,9 @@ class Block {
     bool exact = false;
   };
   Position find(BytesView key) const;
-  // Rebuilds the key of a row in `into`.
+  // Writes the whole key of row `index` (the block's shared prefix and the row's suffix) to `into`.
   void key_at(std::size_t index, Bytes& into) const;
-  // The result is valid until the block changes.
+  // Returns the value of row `index`, which is valid until the block changes.
   BytesView value_at(std::size_t index) const;
   std::uint64_t checksum_at(std::size_t index) const;
   Mark mark_at(std::size_t index) const;
@@ -52,9 +54,10 @@ class Block {
   // Returns true if `index` directly follows the previous insert, which suggests sequential inserts.
   bool ascends_at(std::size_t index) const { return index != 0 && index == inserted_ + std::size_t{1}; }
 
-  // `key` must be absent and belong at `index`. The arguments must not point into this block.
+  // Inserts a row at position `index`, where `key` must belong in sort order. The key must be absent, and the
+  // arguments must not point into this block.
   void insert(std::size_t index, BytesView key, BytesView value, std::uint64_t checksum, Mark mark);
-  // Updates in place unless the value grew. `value` must not point into this block.
+  // Replaces the value of row `index`, in place unless it grew. `value` must not point into this block.
   void replace(std::size_t index, BytesView value, std::uint64_t checksum);
   void erase(std::size_t index);
 
@@ -80,7 +83,8 @@ class Block {
   static void write(char* row, const Header& header);
 
   BytesView prefix() const { return {data_, prefix_bytes_}; }
-  // Slots grow downward from the end of the allocation, so sequential inserts move none.
+  // Returns the address of the slot that has the offset of row `index`. Slots grow downward from the end of
+  // the block's allocation, so inserts in key order move none.
   char* slot(std::size_t index) const { return data_ + capacity_ - slot_bytes(index + 1); }
   char* row(std::size_t index) const { return data_ + load_le<std::uint16_t>(slot(index)); }
   BytesView suffix_at(std::size_t index) const;
@@ -94,19 +98,20 @@ class Block {
   void set_prefix(BytesView prefix);
   void begin(BytesView prefix, std::size_t capacity);
   std::size_t bytes_of(std::size_t from, std::size_t to, std::size_t prefix_bytes) const;
-  // Appends rows [from, to) of `other` and takes over their external values. Call other.disown_rows() after.
+  // Appends rows [from, to) of `other` and takes ownership of their separately allocated values. Call
+  // other.disown_rows() afterwards, so that it does not free them.
   void append_moved(const Block& other, std::size_t from, std::size_t to);
-  // Moves rows [from, to) into a new block that uses their longest common prefix.
+  // Moves rows [from, to) into a new block, which stores the longest common prefix of their keys once.
   Block part(std::size_t from, std::size_t to) const;
   void disown_rows() { count_ = 0; }
 
   char* data_ = nullptr;
-  std::uint16_t used_ = 0;      // bytes of prefix and rows, including holes
-  std::uint16_t holes_ = 0;     // dead bytes within used_
-  std::uint16_t count_ = 0;     // rows
-  std::uint16_t capacity_ = 0;  // bytes at data_
+  std::uint16_t used_ = 0;      // bytes of the block taken by the shared key prefix, rows and holes
+  std::uint16_t holes_ = 0;     // bytes within `used_` that erased or replaced rows have left unused
+  std::uint16_t count_ = 0;     // number of rows in the block
+  std::uint16_t capacity_ = 0;  // size of the allocation at `data_`, in bytes
   std::uint16_t prefix_bytes_ = 0;
-  std::uint16_t inserted_ = 0;  // position of the newest row
+  std::uint16_t inserted_ = 0;  // index of the row that was inserted last
 };
 
 }  // namespace queen::store::detail

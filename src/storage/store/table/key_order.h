@@ -19,8 +19,8 @@ inline int compare(BytesView a, BytesView b) {
     if (a[at] != b[at]) return static_cast<unsigned char>(a[at]) - static_cast<unsigned char>(b[at]);
   return a.size() < b.size() ? -1 : a.size() > b.size();
 }
-// The first 16 bytes of a key as two integers, for fast sorting. If the heads of two keys differ, they
-// compare as the keys do.
+// The first 16 bytes of a key as two integers, for fast sorting. If two KeyHeads differ, they compare as
+// their keys do.
 struct KeyHead {
   std::uint64_t high = 0, low = 0;
 

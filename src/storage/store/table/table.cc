@@ -9,13 +9,14 @@
 namespace queen::store::detail {
 namespace {
 
-// A block below this size is merged with its successor if the result fits in kJoinedBytesMax.
+// A block of rows below this size is merged with the next block if the result fits in kJoinedBytesMax.
 constexpr std::size_t kSparseBytes = kBlockBytes / 4;
 constexpr std::size_t kJoinedBytesMax = kBlockBytes * 3 / 4;
 
 }  // namespace
 
-// Different keys can have equal heads. find() then compares the full keys.
+// Returns the eight bytes of `key` after the common prefix, as an integer. If two keys give the same integer,
+// find() compares them in full.
 std::uint64_t BlockIndex::Heads::head_of(BytesView key) const {
   std::uint64_t out = 0;
   const BytesView rest = key.substr(std::min(key.size(), prefix.size()), sizeof out);
@@ -50,7 +51,7 @@ std::size_t BlockIndex::Heads::find(BytesView key, std::size_t count, const KeyA
 template <class KeyAt>
 void BlockIndex::Heads::rebuild(std::size_t count, const KeyAt& key_at) {
   prefix.clear();
-  // The common prefix of the outermost keys is common to all keys between them.
+  // The keys are sorted, so the common prefix of the outermost keys is common to all keys between them.
   if (count > 1) prefix = key_at(1).substr(0, common_prefix(key_at(1), key_at(count - 1)));
   heads.assign(count, 0);
   for (std::size_t i = 1; i < count; ++i) heads[i] = head_of(key_at(i));
@@ -149,7 +150,8 @@ void BlockIndex::erase(Location location) {
     return;
   }
 
-  // The first bound of the run changed, which invalidates the heads at both levels.
+  // The first block of this array of blocks was erased, which changes the array's lowest key. So the
+  // abbreviated search keys must be rebuilt, both in the array and in the top level.
   rebuild(run);
   rebuild_top();
 }
@@ -215,7 +217,8 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
   dirty_value_bytes_ += value.size();
 }
 
-// For sequential inserts, splits at the insertion point instead of the middle, so that blocks stay full.
+// For inserts in key order, splits a full block at the insertion point instead of the middle, so that blocks
+// stay full.
 Table::Location Table::find_space(Location at, BytesView key, BytesView value) {
   for (;;) {
     const Block& block = blocks_.block(at);
@@ -324,7 +327,8 @@ void Table::scan(BytesView prefix, BytesView from, const VisitRow& visit) const 
 
 std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to) const {
   if (to < prefix) return std::nullopt;
-  // If `to` is past the prefix range, clamp it to the end of the range.
+  // If `to` sorts after all keys that start with `prefix`, search backwards from the end of those keys
+  // instead.
   const std::optional<Bytes> end = to.starts_with(prefix) ? std::nullopt : prefix_successor(prefix);
   const BytesView bound = end ? BytesView(*end) : to;
 
@@ -360,7 +364,8 @@ std::optional<Table::RowRef> Table::take_changed(BytesView key) {
 
   Block& block = blocks_.block(blocks_.find(key));
   const auto position = block.find(key);
-  // A row without the previous generation's mark was inserted after that generation ended.
+  // If the row is missing, or not marked as changed before the checkpoint began, it did not exist at that
+  // moment: it had been erased, and was at most inserted again later.
   if (!position.exact || block.mark_at(position.index) == Mark::clean ||
       block.mark_at(position.index) == generation_)
     return std::nullopt;

@@ -14,11 +14,11 @@
 
 namespace queen::store::detail {
 
-// Maps keys to blocks with two levels of sorted arrays. A search compares the eight bytes after the common
-// prefix of the blocks' lower bounds, so it touches few cache lines.
+// Finds the block of sorted rows that holds a key, through two levels of sorted arrays. A search compares the
+// eight bytes after the common prefix of the blocks' lower bounds, so it touches few cache lines.
 class BlockIndex {
  public:
-  // Valid until the index changes.
+  // The position of a block of rows in the BlockIndex. Valid until the index changes.
   struct Location {
     std::size_t run = 0, at = 0;
     bool operator==(const Location&) const = default;
@@ -34,19 +34,22 @@ class BlockIndex {
   const Bytes& bound(Location location) const { return runs_[location.run]->bounds[location.at]; }
   static Location first() { return {}; }
   Location last() const { return {runs_.size() - 1, runs_.back()->blocks.size() - 1}; }
-  // At either end, these return false and leave `location` unchanged.
+  // next() and previous() move `location` to the adjacent block. If there is none, they return false and
+  // leave it unchanged.
   bool next(Location& location) const;
   bool previous(Location& location) const;
   std::size_t size() const { return size_; }
 
-  // `bound` must be strictly between the bounds of the block at `location` and its successor.
+  // Inserts `block` after `location`. `bound`, the lower bound of its keys, must be strictly between the
+  // bounds of the block at `location` and its successor.
   Location insert_after(Location location, Bytes bound, Block block);
-  // The first block must not be erased.
+  // Removes the block at `location`, which must not be the table's first block.
   void erase(Location location);
 
  private:
-  // Abbreviated keys. Each head is the eight bytes after `prefix` as a big-endian integer. The first key acts
-  // as negative infinity: it is never compared and need not have the prefix.
+  // Abbreviations of a sorted list of keys, for fast search. Each head is the eight bytes of a key after the
+  // common `prefix`, as a big-endian integer. The first key acts as negative infinity: it is never compared
+  // and need not have the prefix.
   struct Heads {
     Bytes prefix;
     std::vector<std::uint64_t> heads;
@@ -63,7 +66,7 @@ class BlockIndex {
     std::vector<Bytes> bounds;
     std::vector<Block> blocks;
   };
-  static constexpr std::size_t kRunMax = 256;  // blocks per run
+  static constexpr std::size_t kRunMax = 256;  // most blocks in one second-level array (a Run) of the index
 
   void insert_bound(Run& run, std::size_t at, Bytes bound);
   void split_run(std::size_t run);
@@ -71,7 +74,7 @@ class BlockIndex {
   void rebuild_top();
 
   std::vector<std::unique_ptr<Run>> runs_;
-  Heads top_;  // over the first bound of each run
+  Heads top_;  // the top level of the index: the abbreviated lowest key of each array of blocks in `runs_`
   std::size_t size_ = 1;
 };
 
@@ -89,37 +92,40 @@ class KeyList {
   std::vector<std::size_t> ends_;
 };
 
-// Changes are grouped into generations (see store/delta.h). Starting a delta ends the current generation,
-// whose rows are then collected while writes continue. If a write reaches such a row before it is collected,
-// the old value is saved first.
+// An in-memory table of keys and values in key order. The changes between the starts of two checkpoints are a
+// generation (see store/delta.h). A checkpoint copies the rows of the ended generation while writes continue;
+// if a write reaches such a row before it is copied, the old value is saved first.
 class Table {
  public:
   struct RowRef {
-    BytesView value;  // borrowed until the table changes
+    BytesView value;  // points into the table, and is valid until the table changes
     std::uint64_t checksum = 0;
   };
   std::optional<RowRef> find(BytesView key) const;
-  // put() and erase() mark the key as changed, so that the next delta includes it.
+  // put() and erase() mark the key as changed, so that the next checkpoint includes it.
   void put(BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(BytesView key);
-  // Like View::scan(), but also passes the checksum.
+  // scan() visits the rows whose key starts with `prefix` and is >= `from`, with their checksums, in key
+  // order until `visit` returns false.
   using VisitRow = FunctionRef<bool(BytesView key, const RowRef& row)>;
   void scan(BytesView prefix, BytesView from, const VisitRow& visit) const;
   std::optional<View::Row> last_at_or_below(BytesView prefix, BytesView to) const;
   std::size_t rows() const { return rows_; }
   std::size_t value_bytes() const { return value_bytes_; }
 
-  // Bulk loading. append() requires a key greater than all existing ones and does not mark it dirty.
+  // Adds a row while a checkpoint is loaded, without marking it as changed. `key` must be greater than all
+  // existing keys.
   void append(BytesView key, BytesView value, std::uint64_t checksum);
 
-  // Ends the generation and returns its changed keys. The previous one must be fully collected.
+  // Starts a checkpoint: returns the keys changed since the previous call. take_changed() must have been
+  // called for all keys that the previous call returned.
   KeyList end_generation();
-  // Returns the row as of the last end_generation(), or nullopt if it was deleted. Call once per changed key.
-  // The value is valid until the next call or modification.
+  // Returns the row as it was when the checkpoint began (see end_generation()), or nullopt if it was deleted.
+  // Call once per changed key. The value is valid until the next call or modification.
   std::optional<RowRef> take_changed(BytesView key);
-  // Returns an upper bound on the keys changed in this generation.
+  // Returns an upper bound on the number of keys changed since the last checkpoint began.
   std::size_t dirty() const { return dirty_.size(); }
-  // Estimates the size of those keys and their values.
+  // Estimates the size of the keys and values changed since the last checkpoint began.
   std::size_t dirty_bytes() const { return dirty_.bytes() + dirty_value_bytes_; }
 
   // Bytes allocated for rows, without the allocator's own overhead.
@@ -136,7 +142,7 @@ class Table {
   Location find_space(Location at, BytesView key, BytesView value);
   Location add_block_before(Location at, BytesView key);
   Location add_block_after(Location at, BytesView key);
-  // Returns the location of the right half.
+  // Splits the block at `at` before row `index`, and returns the location of the right half.
   Location split(Location at, std::size_t index);
   void record_change(Block& block, std::size_t index, BytesView key);
   void shrink(Location at);
@@ -144,8 +150,9 @@ class Table {
   BlockIndex blocks_;
   std::size_t rows_ = 0, value_bytes_ = 0, dirty_value_bytes_ = 0;
   Mark generation_ = Mark::odd;
-  KeyList dirty_;                                 // keys changed in this generation
-  std::map<Bytes, SavedRow, std::less<>> saved_;  // old values of uncollected rows
+  KeyList dirty_;  // keys changed since the last checkpoint began
+  // The old values of rows that were overwritten or erased before the checkpoint in progress had copied them.
+  std::map<Bytes, SavedRow, std::less<>> saved_;
   SavedRow taken_;
 };
 

@@ -7,8 +7,9 @@
 
 namespace queen::store::detail {
 
-// Appends with consecutive offsets. Their fixed-size heads follow this struct, and their hashes fill the
-// block from its end, so that offsets alone locate them. Stored batches, whose ids have one size, get
+// One allocation with the metadata of consecutive appends (pushes to one partition). Their fixed-size heads
+// follow this struct, and the hashes of their messages' deduplication ids fill the block from its end, so
+// that offsets alone locate them. Kafka batches that are stored whole have ids of one fixed size, and get
 // blocks of their own.
 struct AppendChain::Block {
   static constexpr std::size_t kFullBytes = 4096;
@@ -19,7 +20,7 @@ struct AppendChain::Block {
   };
 
   std::int64_t base;
-  std::uint32_t capacity;  // bytes after this struct
+  std::uint32_t capacity;  // bytes allocated for the block's data, which follows this struct
   std::uint16_t count;
   bool batches;
 
@@ -27,7 +28,7 @@ struct AppendChain::Block {
   std::span<const Head> heads() const { return {reinterpret_cast<const Head*>(data()), count}; }
   std::int64_t base_of(std::size_t index) const { return index == 0 ? base : heads()[index - 1].end + 1; }
   std::int64_t end() const { return base_of(count) - 1; }
-  // Returns the total size of the hashes of the first `appends` appends.
+  // Returns the total size of the deduplication hashes of the block's first `appends` appends.
   std::size_t hash_bytes(std::size_t appends) const {
     return batches ? appends * AppendIds::kBatchBytes
                    : static_cast<std::size_t>(base_of(appends) - base) * sizeof(Hash128);
@@ -85,8 +86,8 @@ std::optional<StoredAppend> AppendChain::next(std::int64_t offset) const {
   if (!last_ || offset > last_->end()) return std::nullopt;
   const Block* block = last_.get();
   if (earlier_ && offset < block->base) {
-    // Try the newest of the earlier blocks first: most readers are near the end, and each step of a binary
-    // search is a cache miss.
+    // The offset is before the last block. Try the block before the last one first: most readers are near the
+    // end, and each step of a binary search is a cache miss.
     const auto from = offset >= earlier_->back()->base ? earlier_->end() - 1 : earlier_->begin();
     const auto found = std::ranges::lower_bound(from, earlier_->end(), offset, {}, &Block::end);
     if (found != earlier_->end()) block = found->get();
@@ -94,8 +95,8 @@ std::optional<StoredAppend> AppendChain::next(std::int64_t offset) const {
   return block->at(block->index_of(offset));
 }
 
-// The prefetched position of the hashes assumes one message per append. Larger appends gain little from
-// prefetching anyway.
+// Prefetches the metadata of the partition's last three appends. The address of their deduplication hashes is
+// guessed for one message per append; larger appends gain little from prefetching anyway.
 void AppendChain::prefetch_last_appends() const {
   if (!last_) return;
   const std::size_t count = last_->count, recent = std::min<std::size_t>(count, 3);
@@ -114,8 +115,8 @@ void AppendChain::add(const StoredAppend& append) {
     if (!earlier_) earlier_ = std::make_unique<std::vector<BlockPtr>>();
     earlier_->push_back(used < std::size_t{last_->capacity} / 8 * 7 ? copy_block(*last_, 0, 0)
                                                                     : std::move(last_));
-    // Size the new block for a whole number of appends of this size, so that none of it is wasted if they
-    // repeat.
+    // Make the new block's size a multiple of this append's entry size, so that no space is wasted if the
+    // following appends are equally large.
     last_ = make_block(append.view.base, std::max<std::size_t>(Block::kFullBytes / bytes, 1) * bytes);
   } else if (used + bytes > last_->capacity) {
     last_ = copy_block(*last_, 0, std::clamp(used / 2 / bytes * bytes, bytes, Block::kFullBytes - used));

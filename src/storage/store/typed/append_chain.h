@@ -14,7 +14,8 @@ struct StoredAppend {
   std::uint32_t checksum = 0;
 };
 
-// A chain of blocks of about 4 KiB. A partition with few appends has one block, of about their size.
+// Holds the metadata of a partition's appends (the messages of one push each) in offset order, in blocks of
+// about 4 KiB. A partition with few appends has one block, of about their size.
 class AppendChain {
  public:
   bool empty() const { return !last_; }
@@ -38,11 +39,12 @@ class AppendChain {
   using BlockPtr = std::unique_ptr<Block, FreeBlock>;
 
   static BlockPtr make_block(std::int64_t base, std::size_t bytes);
-  // Returns a block with the appends of `block` from index `first` on, and `free_bytes` more.
+  // Returns a new block with the appends of `block` from index `first` on, and `free_bytes` of spare room.
   static BlockPtr copy_block(const Block& block, std::size_t first, std::size_t free_bytes);
 
   BlockPtr last_;
-  std::unique_ptr<std::vector<BlockPtr>> earlier_;  // the blocks before last_; null if there are none
+  // All blocks of appends but the newest, which is `last_`; null if there are none.
+  std::unique_ptr<std::vector<BlockPtr>> earlier_;
 };
 
 }  // namespace queen::store::detail

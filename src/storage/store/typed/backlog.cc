@@ -126,7 +126,9 @@ void recount_group(View& view, const Group& group) {
 
 void count_staged(BacklogCounters& counters, const Queue& queue, std::int64_t producer_id,
                   const StagedRow& row, int sign) {
-  if (row.topic_id != queue.row->uuid) return;  // staged for a deleted topic, so never committed
+  // The records were written to an earlier, deleted topic of this name, so their transaction never commits
+  // them.
+  if (row.topic_id != queue.row->uuid) return;
   std::int64_t& records = counters.staged[producer_id];
   for (const StagedAppend& append : row.appends)
     records += sign * static_cast<std::int64_t>(AppendIds{append.hashes}.count());
@@ -156,8 +158,9 @@ void BacklogUpdate::add(BacklogCounters& counters, int sign) const {
     counters.unregistered.messages += sign * unregistered_backlog(view_, pid_, *partition, counters);
 }
 
-// Incomplete counters are written even if they are unchanged, so that an overlay has its own copy. The store
-// continues its count in the background, and might count this partition as it was before the planned change.
+// Writes the queue's updated backlog counts. Counts that are still being built are written even if unchanged,
+// so that the planner's overlay gets its own copy: the store continues counting in the background, and might
+// count this partition as it was before the planned change.
 void BacklogUpdate::finish() {
   add(*counters_, 1);
   if (*counters_ != *view_.backlog_counters(queue_) || counters_->counted_end() != kPidEnd)

@@ -14,10 +14,11 @@ namespace queen::store::detail {
 class IdSet {
  public:
   void insert(std::uint64_t id) {
-    const auto last = words_.empty() ? words_.end() : std::prev(words_.end());  // ids mostly ascend
+    // An insertion hint for the map: ids mostly ascend, so a new one usually belongs at the end.
+    const auto last = words_.empty() ? words_.end() : std::prev(words_.end());
     words_.try_emplace(last, id / 64)->second |= std::uint64_t{1} << (id % 64);
   }
-  // The id must be present.
+  // Removes `id`, which must be in the set.
   void erase(std::uint64_t id) {
     const auto word = words_.find(id / 64);
     word->second &= ~(std::uint64_t{1} << (id % 64));
@@ -38,8 +39,9 @@ class IdSet {
   std::map<std::uint64_t, std::uint64_t> words_;
 };
 
-// Chunks of 64 ids hold only the rows that exist, so memory follows the rows, however many ids have been
-// used. Inserting or erasing moves the rows of one chunk.
+// A sparse array of rows by id. Each chunk of 64 ids holds only the rows that exist, so memory is
+// proportional to the rows, however many ids have been used. Inserting or erasing moves the rows of one
+// chunk.
 template <class Row>
 class IdArray {
  public:
@@ -51,19 +53,19 @@ class IdArray {
   }
   Row* find(std::uint64_t id) { return const_cast<Row*>(std::as_const(*this).find(id)); }
 
-  // Inserts a default row if there is none.
+  // Returns the row with this id, after inserting a default row if there is none.
   Row& operator[](std::uint64_t id) {
     if (Row* row = find(id)) return *row;
     Chunk& chunk = chunk_of(id);
     if (chunk.present == 0) ++used_chunks_;
-    // A chunk that follows a full one usually fills up too, so reserve it whole instead of growing it six
-    // times.
+    // A chunk of 64 ids that follows a full one usually fills up too, so reserve all its rows instead of
+    // growing its vector six times.
     if (chunk.present == 0 && &chunk != chunks_.data() && std::prev(&chunk)->rows.size() == 64)
       chunk.rows.reserve(64);
     chunk.present |= bit_of(id);
     return *chunk.rows.emplace(chunk.rows.begin() + chunk.rank(id));
   }
-  // The id must be present.
+  // Erases the row with this id, which must exist.
   void erase(std::uint64_t id) {
     Chunk& chunk = chunk_of(id);
     chunk.rows.erase(chunk.rows.begin() + chunk.rank(id));
@@ -93,12 +95,12 @@ class IdArray {
  private:
   static std::uint64_t bit_of(std::uint64_t id) { return std::uint64_t{1} << (id % 64); }
   struct Chunk {
-    std::uint64_t number = 0;  // id / 64
+    std::uint64_t number = 0;  // this chunk holds the ids for which id / 64 equals this number
     std::uint64_t present = 0;
     std::vector<Row> rows;
 
-    // Returns the position of `id` in `rows`. Most chunks have no gaps, and that case avoids std::popcount,
-    // which is a function call on baseline x86-64.
+    // Returns the position of `id` in `rows`, which is the number of lower ids present in this chunk. Most
+    // chunks have no gaps, and that case avoids std::popcount, which is a function call on baseline x86-64.
     int rank(std::uint64_t id) const {
       const std::uint64_t gaps = ~present & (bit_of(id) - 1);
       return static_cast<int>(id % 64) - (gaps <= 1 ? static_cast<int>(gaps) : std::popcount(gaps));
@@ -122,7 +124,7 @@ class IdArray {
     return at != chunks_.end() && at->number == id / 64 ? *at : *chunks_.insert(at, {id / 64, 0, {}});
   }
 
-  std::vector<Chunk> chunks_;  // by number; up to three quarters are empty
+  std::vector<Chunk> chunks_;  // chunks of 64 ids each, in id order; up to three quarters may be empty
   std::size_t used_chunks_ = 0;
 };
 

@@ -9,8 +9,8 @@
 namespace queen::store {
 namespace {
 
-// Returns the first offset from `oldest` on that was created at or after `since`, or last_offset + 1. Returns
-// nullopt if the search needs an append row that is not in the store.
+// Returns the first offset from `oldest` on whose message was created at or after `since`, or last_offset +
+// 1. Returns nullopt if the binary search needs the metadata of an append that is no longer in memory.
 std::optional<std::int64_t> bisect_appends(const TypedView& view, Pid pid, const Partition& partition,
                                            std::int64_t oldest, std::int64_t since) {
   if (partition.last_offset < oldest || partition.last_created_at < since) return partition.last_offset + 1;
@@ -30,7 +30,8 @@ std::optional<std::int64_t> bisect_appends(const TypedView& view, Pid pid, const
   return low;
 }
 
-// The options of a queue that hold messages back.
+// The options of a queue that postpone delivery: a fixed delay after each push, and the window in which a
+// partition collects messages.
 struct Hold {
   std::int64_t delay_us = 0, window_us = 0, window_max_us = 0;
   bool operator==(const Hold&) const = default;
@@ -49,7 +50,8 @@ Hold hold_of(const Queue* queue) {
 }
 
 bool changes_partition_rates(const Queue* before, const Queue& after) {
-  if (before == &after) return false;  // the usual case when the overlay plans a pop
+  // A queue without planned changes is compared with itself, which is the usual case for a pop.
+  if (before == &after) return false;
   static const QueueRow kNoLimits;
   const QueueRow& old = before != nullptr && before->row ? *before->row : kNoLimits;
   const QueueRow& row = after.row ? *after.row : kNoLimits;
@@ -60,17 +62,17 @@ bool changes_partition_rates(const Queue* before, const Queue& after) {
          std::ranges::any_of(old.group_limits, differs) || std::ranges::any_of(row.group_limits, differs);
 }
 
-// Returns where a group without a cursor starts, or first_readable() if that may be among the evicted
-// appends.
+// Returns the offset at which a group without a cursor starts, or the first readable offset if the start may
+// be among the old appends whose metadata was evicted from memory.
 std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& partition, const GroupRow& group) {
   const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
   const auto found = bisect_appends(view, pid, partition, oldest, subscription_start_us(group));
   return found > oldest ? *found : first_readable(view, partition);
 }
 
-// Returns when the hold on the message in `head` ends. `head` is missing only if the hold was configured
-// after that append's row was evicted. The delay then counts from the oldest retained message, and a window
-// buffer does not apply.
+// Returns when the queue's delay and buffering window (`hold`) let a message of the append `head` be
+// delivered. `head` is missing only if they were configured after that append's metadata was evicted from
+// memory. The delay then counts from the oldest retained message, and the window does not apply.
 std::int64_t held_until(const Hold& hold, const Partition& partition, const std::optional<AppendView>& head) {
   if (!head) return hold.delay_us > 0 ? partition.oldest_live_at.value_or(0) + hold.delay_us : 0;
   const std::int64_t window_ends =
@@ -180,16 +182,18 @@ std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group) {
   const Queue* queue = view.queue(group.queue);
   if (queue->row && queue->row->pauses.stops(pid)) return kNever;
 
-  // The cursor is free when its lease and retry delay have ended and its rate limit has a token.
+  // The group can next claim the partition when the cursor's lease and retry delay have ended and the
+  // partition's rate limit has a token.
   std::int64_t free_at =
       cursor ? std::max(cursor->lease_expires.value_or(0), cursor->retry_at.value_or(0)) : 0;
   if (cursor && cursor->rate_empty_at != 0)
     free_at = std::max(free_at, partition_bucket(*queue, group.name, *cursor).next_at());
   if (cursor && cursor->redrive) return free_at;
 
-  // The queue's delay and window buffer hold back the first unread message.
+  // The queue's options `delayedProcessing` and `windowBuffer` postpone delivery of the first unread message.
   const Hold hold = hold_of(queue);
-  // If retention has deleted the unread messages, a pop only moves the cursor.
+  // No delivery delay applies if the queue has none, or if retention has deleted all unread messages: a pop
+  // then only moves the cursor.
   if (hold == Hold{} || partition->log_start > partition->last_offset) return free_at;
   const std::int64_t first = cursor ? std::max(cursor->committed + 1, first_readable(*queue, *partition))
                                     : first_unread(view, pid, *partition, *group.row);

@@ -29,14 +29,16 @@
 
 namespace queen::store {
 
-// These look up one row by its names. In a loop, resolve the queue and the group once and use their ids.
+// These look up a partition or a group by its names. In a loop, resolve the queue and the group once and use
+// their ids.
 std::optional<Pid> pid_of(const TypedView& view, std::string_view tenant, std::string_view queue,
                           std::string_view partition);
 const Group* group_of(const TypedView& view, std::string_view tenant, std::string_view queue,
                       std::string_view group);
-// Returns nullopt for a deleted partition.
+// Returns the named group's cursor in the partition, or nullopt if it has none or the partition is deleted.
 std::optional<CursorRow> cursor_of(const TypedView& view, Pid pid, std::string_view group);
-// Returns the partition with copies of its names, for use after the lock is released.
+// Returns the partition with copies of its tenant, queue and partition names, for use after the store's lock
+// is released.
 std::optional<PartitionRow> named_partition(const TypedView& view, Pid pid);
 
 // Calls `visit(pid)` for the queue's partitions from `from` on, in creation order, until it returns false.
@@ -46,8 +48,9 @@ void each_pid(const TypedView& view, QueueId queue, Pid from, const auto& visit)
     pid = view.next_partition(queue, Pid{pid->value + 1});
 }
 
-// Returns the lowest offset that a read may ask for: log_start, or 0 if the queue is read beyond retention.
-// In that case the lake may have expired some of the early offsets, which the store does not know.
+// Returns the lowest offset that a read may ask for: log_start, or 0 if the queue reads messages that
+// retention has removed from the lake (its copy in S3). The lake may have expired some of the early offsets,
+// which the store does not know.
 inline std::int64_t first_readable(const Queue& queue, const Partition& partition) {
   const bool beyond =
       queue.row && queue.row->read_beyond_retention && partition.last_created_at >= queue.row->purged_before;
@@ -57,7 +60,8 @@ inline std::int64_t first_readable(const TypedView& view, const Partition& parti
   return partition.log_start == 0 ? 0 : first_readable(*view.queue(partition.queue), partition);
 }
 
-// Returns the append that contains `offset`, or nullopt if it is not in the store.
+// Returns the metadata of the append (one push's messages) that contains `offset`, or nullopt if it is not in
+// memory.
 std::optional<AppendView> append_at(const TypedView& view, Pid pid, std::int64_t offset);
 // Calls `visit(append)` for the appends that end at or after `offset`, in order, until it returns false.
 void each_append(const TypedView& view, Pid pid, std::int64_t offset, const auto& visit) {
@@ -66,12 +70,14 @@ void each_append(const TypedView& view, Pid pid, std::int64_t offset, const auto
 }
 
 // Returns the first offset >= `oldest` whose timestamp is >= `since`, or last_offset + 1 if there is none.
-// Requires oldest >= rows_start. Uses binary search, since timestamps increase with offsets.
+// `oldest` must be at least rows_start, below which the timestamps are not in memory. Uses binary search,
+// since timestamps increase with offsets.
 std::int64_t first_offset_since(const TypedView& view, Pid pid, const Partition& partition,
                                 std::int64_t oldest, std::int64_t since);
 
-// Like first_offset_since(), but `oldest` may be below rows_start. If `cold` is set, the offset lies in
-// [oldest, rows_start] and must be looked up in the log.
+// search_timestamp() finds the first offset >= `oldest` whose timestamp is >= `since`. Timestamps below the
+// offset rows_start are not in memory, so if `cold` is set, the answer lies in [oldest, rows_start] and must
+// be looked up in the log.
 struct TimestampSearch {
   std::int64_t offset = 0;
   bool cold = false;
@@ -82,28 +88,31 @@ TimestampSearch search_timestamp(const TypedView& view, Pid pid, const Partition
 // Returns the time from which a group reads a partition in which it has no cursor.
 std::int64_t subscription_start_us(const GroupRow& group);
 
-// Returns where a group without a cursor starts if it reads from time `since` on. If that offset lies among
-// the appends whose rows are evicted, the result may be too high, but is at most last_offset.
+// Returns the offset at which a group without a cursor starts if it reads from time `since` on. If that lies
+// among the old appends whose metadata was evicted from memory, the result may be too high, but is at most
+// last_offset.
 std::int64_t estimated_start(const TypedView& view, Pid pid, const Partition& partition, std::int64_t since);
 
-// Returns when the queue's delay and window buffer end for the message at `offset`, or 0 if it has neither.
+// Returns when the queue's options `delayedProcessing` and `windowBuffer` let the message at `offset` be
+// delivered, or 0 if the queue has neither.
 std::int64_t delayed_until(const TypedView& view, Pid pid, const Partition& partition, std::int64_t offset);
 
 // Returns whether the group is registered and has something to read in the partition, now or later.
 bool has_unread(const TypedView& view, Pid pid, const Group& group);
 
-// Returns when a pop by the group may next claim the partition: once its lease, retry delay, delay and window
-// buffer have ended and its rate limit has a token, or 0 if none of them applies. Returns kNever if
-// has_unread() is false or the partition is paused. The result can be too early only if the append row of the
-// next message is evicted. Pauses and limits of a whole queue or group are left to the caller, so that
-// changing them does not touch every partition.
+// Returns when a pop by the group may next claim the partition: once its lease, retry delay, delivery delay
+// and buffering window have ended and its rate limit has a token, or 0 if none of them applies. Returns
+// kNever if nothing is unread or the partition is paused. The result can be too early only if the next
+// message's timestamp was evicted from memory. Pauses and limits of a whole queue or group are left to the
+// caller, so that changing them does not touch every partition.
 std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
 
-// These return whether a change of the queue or group can change ready_at(). `before` may be null. They
-// ignore Pauses::partitions: whoever pauses or resumes a partition must call put_partition() for it.
+// These return whether a change of the queue or group can change when its partitions may be popped (see
+// ready_at()). `before` may be null. They ignore pauses of single partitions: whoever pauses or resumes a
+// partition must call put_partition() for it.
 bool changes_readiness(const Queue* before, const Queue& after);
 bool changes_readiness(const Group* before, const Group& after);
-// Returns false if ready_at() is kNever for all partitions. Takes constant time.
+// Returns false if the group certainly has nothing to read in any partition. Takes constant time.
 bool may_have_ready(const TypedView& view, const Group& group);
 
 }  // namespace queen::store

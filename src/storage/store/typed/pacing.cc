@@ -7,7 +7,8 @@
 namespace queen::store {
 namespace {
 
-// Returns the time in which `count` tokens arrive, rounded up. `count` is at most the burst.
+// Returns how many µs the rate limit's token bucket needs to gain `count` tokens, rounded up. `count` is at
+// most the bucket's capacity.
 std::int64_t refill_us(const RateLimit& limit, std::int64_t count) {
   return (count * limit.period_us() + limit.messages - 1) / limit.messages;
 }

@@ -14,23 +14,25 @@ struct RateBucket {
   static constexpr std::uint64_t kUnlimited = std::numeric_limits<std::uint64_t>::max();
 
   RateLimit limit = {};
-  std::int64_t empty_at = 0;  // 0 = nothing has been taken
+  std::int64_t empty_at = 0;  // when the token bucket was empty, in µs; 0 = no token has been taken
 
-  // Returns how many messages may be delivered, or kUnlimited if the limit is off.
+  // Returns how many messages the rate limit allows to be delivered at `now_us`, or kUnlimited if it is off.
   std::uint64_t tokens(std::int64_t now_us) const;
-  // These return the time from which the bucket has one token, and from which it is full; 0 if nothing was
-  // taken.
+  // next_at() returns the time from which the token bucket has one token, and full_at() the time from which
+  // it is full. Both return 0 if no token was ever taken.
   std::int64_t next_at() const { return has_at(1); }
   std::int64_t full_at() const { return has_at(limit.burst); }
-  // Returns `empty_at` after a delivery of `count` messages, at most tokens(). Returns 0 if the limit is off.
+  // Returns the token bucket's new state (`empty_at`) after a delivery of `count` messages, at most tokens().
+  // Returns 0 if the rate limit is off.
   std::int64_t after_taking(std::uint64_t count, std::int64_t now_us) const;
 
  private:
   std::int64_t has_at(std::int64_t count) const;
 };
 
-// Why a group cannot claim messages. `until_us` is the time of the next token or, for concurrency, the first
-// expiry of a lease; an ack ends that wait sooner. Of several limits it names the one that lasts longest.
+// Which rate or concurrency limit keeps a consumer group from claiming messages; of several, the one that
+// lasts longest. `until_us` is the time of the next token or, for concurrency, the first expiry of a lease;
+// an ack ends that wait sooner.
 struct Throttle {
   enum class Limit : std::uint8_t { none, concurrency, group_rate, partition_rate };
   Limit limit = Limit::none;
@@ -39,21 +41,23 @@ struct Throttle {
   explicit operator bool() const { return limit != Limit::none; }
 };
 
-// What a group may still claim in a queue, in all partitions together.
+// How many partitions and messages a consumer group's concurrency and rate limits still let it claim in a
+// queue.
 struct Allowance {
   DeliveryLimits limits = {};
   std::uint64_t partitions = RateBucket::kUnlimited, messages = RateBucket::kUnlimited;
-  RateBucket rate = {};    // the bucket of the group's rate limit
-  Throttle throttle = {};  // set if `partitions` or `messages` is 0, even if no message waits
+  RateBucket rate = {};  // the token bucket of the consumer group's rate limit
+  // The limit that blocks the group. Set if it may claim no partition or no message, even if none is waiting.
+  Throttle throttle = {};
 };
 
-// Returns what the group may claim at `now_us`. The group need not exist. If it has no limit, only the
-// queue's row is read.
+// Returns how many partitions and messages the group's limits let it claim at `now_us`. The group need not
+// exist. If it has no limit, only the queue's row is read.
 Allowance allowance_of(const View& view, const Queue& queue, std::string_view group, std::int64_t now_us);
-// Returns the bucket of the partition to which the group's cursor belongs.
+// Returns the token bucket of the group's per-partition rate limit, whose state is in `cursor`.
 RateBucket partition_bucket(const Queue& queue, std::string_view group, const CursorRow& cursor);
-// Returns the limit that would keep the group from claiming a partition with this cursor, whether or not a
-// message waits there. `allowance` is the group's at `now_us`.
+// Returns the rate or concurrency limit that would keep a group from claiming a partition with this cursor,
+// whether or not a message waits there. `allowance` is what allowance_of() returns for the group at `now_us`.
 Throttle throttle_of(const Allowance& allowance, const std::optional<CursorRow>& cursor, std::int64_t now_us);
 
 }  // namespace queen::store

@@ -6,7 +6,8 @@
 namespace queen::store {
 namespace {
 
-// std::ranges::partition_point() without branches, which random pids would mispredict at every other step.
+// A branch-free std::ranges::partition_point(). With random partition ids, a branch would be mispredicted at
+// every other step.
 auto first_not(auto& sorted, const auto& is_before) {
   auto at = sorted.begin();
   for (auto count = std::ssize(sorted); count > 0; count /= 2)
@@ -27,8 +28,9 @@ auto section_from(auto& sections, Pid pid) {
 
 namespace detail {
 
-// Recomputes `earliest_us`, which is known to be at least `at_least_us`, so an entry with that time ends the
-// search. In a busy leaf most entries have the same time, so that usually happens at once.
+// Recomputes the earliest due time of the leaf's partitions. It is known to be at least `at_least_us`, so an
+// entry with that time ends the search. In a busy leaf most entries have the same time, so that usually
+// happens at once.
 void ScheduleSection::Leaf::find_earliest(std::int64_t at_least_us) {
   earliest_us = kNever;
   for (auto entry = entries.rbegin(); entry != entries.rend() && earliest_us > at_least_us; ++entry)
@@ -78,8 +80,8 @@ std::int64_t ScheduleSection::set(Pid pid, std::int64_t due_us) {
   return former_us;
 }
 
-// Splits a full leaf in the middle, unless `added` is the highest pid. New partitions arrive in ascending
-// order, so moving only that entry keeps the earlier leaves full.
+// Splits a full leaf in the middle, unless `added` is the highest partition id. New partitions arrive in
+// ascending order, so moving only that entry keeps the earlier leaves full.
 void ScheduleSection::split(std::size_t index, Pid added) {
   Leaf& left = leaves_[index];
   const bool ascending = index + 1 == leaves_.size() && added == left.entries.back().pid;
@@ -98,7 +100,7 @@ void ScheduleSection::split(std::size_t index, Pid added) {
   update_tree(grows ? 0 : index, leaves_.size() - 1);
 }
 
-// Moves the leaf into its predecessor if that leaves room to spare.
+// Merges leaf `index` into the leaf before it if the result is at most three quarters full.
 void ScheduleSection::merge(std::size_t index) {
   if (index == 0 || index >= leaves_.size()) return;
   Leaf &left = leaves_[index - 1], &right = leaves_[index];
@@ -129,7 +131,8 @@ std::size_t ScheduleSection::next_due_leaf(std::size_t index, std::int64_t now_u
 
   const std::size_t width = tree_.size() / 2;
   std::size_t node = width + index;
-  // Goes up and to the right until a subtree has a due leaf, and then down to the first such leaf.
+  // In the binary tree of earliest due times, go up and to the right until a subtree has a leaf that is due,
+  // and then down to the first such leaf.
   for (; waits(tree_[node]); ++node) {
     node >>= std::countr_one(node);
     if (node == 0) return leaves_.size();
@@ -159,8 +162,9 @@ std::int64_t PidSchedule::set(Pid pid, std::int64_t due_us) {
   const auto at = section_from(sections_, pid);
   if (at != sections_.end() && at->first == number) return at->second.set(pid, due_us);
   if (due_us == kNever) return kNever;
-  // Empty sections are removed only when a new last section begins. Consumers that keep up empty a section
-  // all the time, and it would otherwise be freed and allocated again for each message.
+  // Free the empty sections (ranges of partition ids) only when a new last section begins. Consumers that
+  // keep up empty a section all the time, and it would otherwise be freed and allocated again for each
+  // message.
   if (at == sections_.end()) std::erase_if(sections_, [](const auto& one) { return one.second.size() == 0; });
   return sections_.insert(section_from(sections_, pid), {number, {}})->second.set(pid, due_us);
 }

@@ -9,8 +9,9 @@ namespace queen::store {
 
 namespace detail {
 
-// The part of a PidSchedule for one range of pids, with the same methods. Leaves of about a hundred entries
-// are under a binary tree of their earliest times. Adding or removing a leaf moves those after it.
+// Holds the due times of the partitions in one range of ids, for a PidSchedule. They are in sorted leaves of
+// about a hundred entries, under a binary tree of each leaf's earliest time. Adding or removing a leaf moves
+// those after it.
 class ScheduleSection {
  public:
   std::int64_t set(Pid pid, std::int64_t due_us);
@@ -24,7 +25,7 @@ class ScheduleSection {
     std::int64_t due_us = 0;
   };
   struct Leaf {
-    Pid from;  // it has the pids from here to the next leaf's; 0 in the first
+    Pid from;  // this leaf has the partition ids from here up to the next leaf's `from`; 0 in the first leaf
     std::int64_t earliest_us = kNever;
     std::vector<Entry> entries;
 
@@ -35,11 +36,11 @@ class ScheduleSection {
   std::size_t leaf_of(Pid pid) const;
   void split(std::size_t index, Pid added);
   void merge(std::size_t index);
-  // Updates the tree for the leaves from `first` to `last`, inclusive. Positions beyond the last leaf get
-  // kNever.
+  // Updates the binary tree of earliest due times for the leaves from `first` to `last`, inclusive. Positions
+  // beyond the last leaf get kNever.
   void update_tree(std::size_t first, std::size_t last);
-  // Returns the first leaf from `index` on that has a due entry, or at least leaves_.size(). Lowers
-  // `later_us` to the earliest time of those that it passes over.
+  // Returns the first leaf from `index` on that has a partition due at `now_us`, or at least leaves_.size()
+  // if none has. Lowers `later_us` to the earliest due time in the leaves that it skips.
   std::size_t next_due_leaf(std::size_t index, std::int64_t now_us, std::int64_t& later_us) const;
 
   std::vector<Leaf> leaves_;
@@ -51,24 +52,29 @@ class ScheduleSection {
 
 }  // namespace detail
 
-// The partitions are kept in pid order, so that pops can serve them round-robin. A search skips the
-// partitions of a section that are not yet due in logarithmic time, and nothing has to be updated as time
-// passes. An entry takes about 24 bytes. Not thread-safe.
+// A set of partitions, each with a due time. They are kept in id order, so that pops can serve them
+// round-robin. Within a section (a range of ids), a search skips those that are not yet due in logarithmic
+// time, and nothing has to be updated as time passes. An entry takes about 24 bytes. Not thread-safe.
 class PidSchedule {
  public:
-  static constexpr std::uint64_t kSectionPids = 1 << 18;  // bounds what one change moves or frees
+  // How many partition ids one section of the schedule covers. This bounds the memory that one change moves
+  // or frees.
+  static constexpr std::uint64_t kSectionPids = 1 << 18;
 
-  // Sets when the partition is due; kNever removes it. Returns its former time, or kNever.
+  // Sets when the partition is due; kNever removes it from the schedule. Returns its former due time, or
+  // kNever.
   std::int64_t set(Pid pid, std::int64_t due_us);
   std::int64_t due_us(Pid pid) const;
-  // Finds the lowest pid in [from, end) that is due at `now_us`.
+  // Finds the lowest partition id in [from, end) whose due time is at most `now_us`.
   NextDue next(Pid from, Pid end, std::int64_t now_us) const;
   std::size_t size() const;
-  // Removes the last section, for freeing a large set in steps. Returns whether others are left.
+  // Frees the section with the highest partition ids, so that a large schedule can be freed in steps. Returns
+  // whether other sections are left.
   bool drop_section();
 
  private:
-  std::vector<std::pair<std::uint64_t, detail::ScheduleSection>> sections_;  // sorted by pid / kSectionPids
+  // The due times in sections of kSectionPids partition ids, sorted by section number (id / kSectionPids).
+  std::vector<std::pair<std::uint64_t, detail::ScheduleSection>> sections_;
 };
 
 }  // namespace queen::store

@@ -18,8 +18,8 @@ struct Planned {
   Planned() {}  // NOLINT(modernize-use-equals-default): a map would first zero all the bytes
 };
 
-// How many rows' worth of memory each container keeps for reuse: enough that a steady load allocates nothing,
-// but little compared with what one large command may need.
+// How many rows' worth of memory each container of planned changes keeps for reuse: enough that a steady load
+// allocates nothing, but little compared with what one large command may need.
 inline constexpr std::size_t kKeptRowsMax = 4096;
 
 void erase_front(auto& list, auto kept) {
@@ -40,8 +40,8 @@ struct HashedRows {
   void shrink() { shrink_table(map); }
 };
 
-// Rows in key order, at stable addresses. Map nodes are reused, so a newly inserted row may still have the
-// contents of an erased one.
+// A map of rows in key order, at stable addresses. Its nodes are reused, so a newly inserted row may still
+// have the contents of an erased one.
 template <class Key, class Row>
 struct SortedRows {
   using Map = std::map<Key, Planned<Row>>;
@@ -64,7 +64,8 @@ struct SortedRows {
   void shrink() {}
 };
 
-// Keeps each row until the entry that last wrote it is applied. The methods are those of Overlay.
+// Holds one table's planned but unapplied rows, each until the log entry that last wrote it is applied.
+// rollback() undoes the writes since savepoint(), and prune() drops those of applied entries.
 template <class Key, class Row, template <class, class> class Rows>
 class Shadow {
  public:
@@ -76,8 +77,8 @@ class Shadow {
     return found == rows_.map.end() ? nullptr : &found->second.row;
   }
 
-  // Returns the row for `key`, to be written by entry `epoch`. Its contents are unspecified, so the caller
-  // must assign all of it.
+  // Returns the row for `key`, to be written by the log entry with index `epoch`. Its contents are
+  // unspecified, so the caller must assign all of it.
   Row& write(const Key& key, std::uint64_t epoch) {
     const auto [at, is_new] = rows_.insert(key);
     if (is_new || at->second.epoch != epoch) written_.emplace_back(epoch, key);
@@ -123,10 +124,13 @@ class Shadow {
 
  private:
   Rows<Key, Row> rows_;
-  std::vector<std::pair<std::uint64_t, Key>> written_;  // each key once per epoch, oldest first
-  std::size_t written_before_ = 0;                      // size of written_ at the savepoint
-  std::vector<std::pair<Key, bool>> undo_;  // the writes since the savepoint, and whether each added its key
-  std::vector<Planned<Row>> replaced_;      // the former rows of those writes that added no key
+  // Each written key with the index of the log entry that wrote it, once per entry, oldest first.
+  std::vector<std::pair<std::uint64_t, Key>> written_;
+  std::size_t written_before_ = 0;  // size of `written_` at the last savepoint(), for rollback()
+  // For rollback(): the keys written since savepoint(), and whether each write added its key.
+  std::vector<std::pair<Key, bool>> undo_;
+  // For rollback(): the rows that writes since savepoint() have overwritten, oldest first.
+  std::vector<Planned<Row>> replaced_;
 };
 
 }  // namespace queen::store::detail

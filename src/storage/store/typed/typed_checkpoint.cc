@@ -24,7 +24,8 @@ constexpr std::array<std::pair<Counter, std::int64_t QueueCounters::*>, 7> kStor
     {Counter::removed_dead_letters, &QueueCounters::removed_dead_letters},
 }};
 
-// Row checksums include only the hash of a queue's names, so the names are verified against that hash.
+// Checks the queue's tenant and name against their stored hash. Row checksums cover only that hash, so they
+// would miss corruption of the names.
 bool has_intact_names(const Queue& queue) {
   return queue.hash == queue_hash(queue.tenant, queue.name);
 }
@@ -49,8 +50,8 @@ Error unloadable(std::string_view what) {
   return {Errc::corrupt, std::string(what)};
 }
 
-// Each Decoded struct is a row of a checkpoint after the decoding and the checks that need no other row. That
-// part of loading runs on many threads.
+// Each Decoded struct is a row of a checkpoint that has been decoded and has passed the checks that need no
+// other row. That part of loading runs on many threads.
 struct DecodedPartition {
   Pid pid;
   PartitionRow row;
@@ -108,13 +109,14 @@ struct DecodedCounter {
   }
 };
 
-// Adds decoded rows without marking them as changed. Queues and groups get their ids when they are first
-// named.
+// Adds decoded checkpoint rows to the store without marking them as changed. A queue or group gets its
+// in-memory id when a row first names it.
 struct RowLoader {
   const TypedTables& tables;
   TypedState& state;
   TypedRows& rows = state.rows;
-  // The results of the last lookups, because consecutive rows mostly name the same queue or group.
+  // The queue and group that were looked up last, cached because consecutive checkpoint rows mostly name the
+  // same ones.
   const Queue* last_queue = nullptr;
   GroupSlot* last_group = nullptr;
 
@@ -127,7 +129,8 @@ struct RowLoader {
                            .row = std::nullopt});
   }
 
-  // The cursors of a deleted partition have no queue.
+  // Returns the named group, creating it if needed. The queue `id` does not exist for a cursor that a deleted
+  // partition has left behind.
   GroupSlot& group_named(QueueId id, const std::string& name) {
     if (const Group* found = tables.find_group(id, name)) return *rows.group(found->id);
     const Queue* queue = tables.queue(id);
@@ -163,15 +166,16 @@ struct RowLoader {
   }
 
   Status add(const DecodedCounter& counter) {
-    // A counter that nothing owns is erased by the next checkpoint. Store format 1 left such counters behind
-    // for deleted partitions.
+    // If the counter belongs to no partition or queue, let the next checkpoint erase it. Store format 1 left
+    // such counters behind for deleted partitions.
     if (!set_counter(counter.name, counter.number))
       state.changes.erased_keys.emplace(Keyspace::counters, counter.key);
     return {};
   }
 
-  // Builds the ready sets of a queue. A partition is evaluated only for the groups that have a cursor in it
-  // or subscribed before its last message, because it has nothing unread for the others.
+  // Builds each group's ready set, the index of when its partitions may be popped. A partition is evaluated
+  // only for the groups that have a cursor in it or subscribed before its last message, because it has
+  // nothing unread for the others.
   void ready_sets(const QueueSlot& queue) {
     const auto start_of = [](const GroupSlot* slot) { return subscription_start_us(*slot->group.row); };
     std::vector<GroupSlot*> by_start = queue.registered;

@@ -10,13 +10,14 @@ namespace queen::store {
 namespace detail {
 namespace {
 
-// Returns whether `copy`, the decoded row that a Queue or Group holds, equals the row in the ordered table.
+// Returns whether `copy`, the decoded row that a Queue or Group caches, equals the encoded row under `key`.
 bool is_copy_of(const View& view, Keyspace keyspace, BytesView key, const auto& copy) {
   const auto stored = view.find(keyspace, key);
   return copy ? stored == encode_row(*copy) : !stored;
 }
 
-// Recomputes the indexes from the slots alone.
+// Recomputes the store's derived indexes and counts from its queues, groups and partitions, and lists the
+// differences.
 class IndexCheck {
  public:
   IndexCheck(const TypedTables& tables, const TypedRows& rows) : tables_(tables), rows_(rows) {}
@@ -85,7 +86,8 @@ class IndexCheck {
     if (group.row) ++queues_[group.queue].groups;
   }
 
-  // Returns the number of partitions that the ready set should have.
+  // Checks a group's ready set, its index of when each partition may be popped. Returns the number of
+  // partitions that the set should have.
   std::size_t check_ready(const GroupSlot& slot) {
     std::size_t pending = 0;
     const IdSet& pids = queues_[slot.group.queue].pids;
@@ -128,8 +130,8 @@ class IndexCheck {
   std::vector<std::string> problems_;
 };
 
-// Verifies a queue's counters, and the decoded rows that the queue and its groups hold. Those copies have no
-// checksums of their own, so they are compared with the ordered tables.
+// Verifies a queue's counters, and the decoded options that the queue and its groups cache. Those copies have
+// no checksums of their own, so they are compared with the encoded rows.
 void verify_queue(const View& view, const QueueSlot& slot, VisitEncoded check) {
   RowEncoder::counters(slot, check);
   const auto compare = [&](Keyspace keyspace, BytesView key, const auto& copy) {
@@ -148,8 +150,9 @@ std::vector<std::string> TypedTables::check_indexes() const {
   return detail::IndexCheck(*this, typed_->rows).run();
 }
 
-// The scan position is encoded like a key of kAppends: the next pid or queue id and, for appends, the next
-// offset. A partition's counter is verified together with its row.
+// The position at which verification resumes is encoded like a key of kAppends: the next partition or queue
+// id and, for appends, the next offset. A partition's counter of retained bytes is verified with the
+// partition.
 Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::size_t rows_max) const {
   const AppendKey start = kAppends.parse(from.after).value_or(AppendKey{});
   VerifyProgress out{0, next_table(from.keyspace)};
@@ -159,7 +162,8 @@ Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::
     if (!intact && status) status = row_corruption(keyspace, key, "checksum does not match in memory");
   };
 
-  std::size_t visits = 0;  // bounds a step through partitions without rows in this table
+  // Counts the partitions visited, to bound the work of one call even if they have no rows to verify.
+  std::size_t visits = 0;
   const auto goes_on_at = [&](std::uint64_t id, std::int64_t offset) {
     if (out.rows < rows_max && ++visits / 64 < rows_max) return true;
     out.next = ScanPosition{from.keyspace, kAppends.key(Pid{id}, offset)};

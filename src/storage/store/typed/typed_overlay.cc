@@ -11,12 +11,13 @@
 namespace queen::store {
 namespace detail {
 
-// A secondary index of the planned rows: for a key, the ids (or pairs of ids) that a search has to examine.
-// It may list ids that no longer match. Most entries are pruned before any search needs them, so they are
-// sorted only when a search happens. savepoint(), rollback() and prune() work as in Shadow.
+// A secondary index of the rows that unapplied log entries have changed: for a key, the ids (or pairs of ids)
+// that a search has to examine. It may list ids that no longer match. Most elements are dropped before any
+// search needs them, so they are sorted only when a search happens. rollback() undoes the writes since
+// savepoint(), and prune() drops those of applied entries.
 class Candidates {
  public:
-  using Key = std::array<std::uint64_t, 3>;  // the key and the ids
+  using Key = std::array<std::uint64_t, 3>;  // the search key, followed by the one or two ids listed under it
 
   std::size_t size() const { return written_.size(); }
   void write(const Key& key, std::uint64_t epoch) { written_.push_back({key, epoch, {}}); }
@@ -32,7 +33,8 @@ class Candidates {
     savepoint();
   }
 
-  // Calls `visit(id, second id)` in ascending order from `from` on, until it returns false.
+  // Calls `visit(id, second id)` for the ids listed under `key`, in ascending order from `from` on, until it
+  // returns false.
   void scan(std::uint64_t key, std::uint64_t from, const auto& visit) const {
     for (; sorted_count_ < written_.size(); ++sorted_count_) {
       const Written& next = written_[sorted_count_];
@@ -43,7 +45,7 @@ class Candidates {
          ++at)
       if (!visit(at->first[1], at->first[2])) return;
   }
-  // Returns the first id that matches, or 0.
+  // Returns the lowest id listed under `key` for which `matches` is true, or 0.
   std::uint64_t first(std::uint64_t key, const auto& matches) const {
     std::uint64_t found = 0;
     scan(key, 0, [&](std::uint64_t id, std::uint64_t) {
@@ -65,14 +67,15 @@ class Candidates {
     if (--written.place->second.row == 0) sorted_.erase(written.place);
   }
 
-  std::vector<Written> written_;  // oldest first
+  std::vector<Written> written_;  // the elements added to this index, oldest first
   std::size_t written_before_ = 0;
-  mutable Sorted sorted_;  // has the first `sorted_count_` elements of written_
+  mutable Sorted sorted_;  // the first `sorted_count_` elements of `written_`, in key order for searches
   mutable std::size_t sorted_count_ = 0;
 };
 
-// The planned appends. An append never changes, so they are kept as a queue in the order of planning.
-// savepoint(), rollback() and prune() work as in Shadow.
+// The appends (one push's messages in one partition) of log entries that are not yet applied. An append never
+// changes, so they are kept in the order of planning. rollback() undoes the writes since savepoint(), and
+// prune() drops those of applied entries.
 class PlannedAppends {
  public:
   std::size_t size() const { return written_.size(); }
@@ -124,17 +127,19 @@ class PlannedAppends {
   struct Written {
     Pid pid;
     std::uint64_t epoch;
-    AppendView view;  // only the size of its hashes is valid
+    // The append's metadata. Only the size of `view.hashes` is valid; the bytes are in `hashes_`.
+    AppendView view;
     std::size_t hashes_at;
   };
 
   std::vector<Written> written_;
   Bytes hashes_;
-  // How much has been pruned from the front of written_ and hashes_. Stored positions include these amounts,
-  // so pruning does not change them.
+  // How many elements and bytes have been dropped from the front of `written_` and `hashes_` after their log
+  // entries were applied. Stored positions include these amounts, so dropping does not change them.
   std::size_t pruned_ = 0, pruned_bytes_ = 0;
   std::size_t written_before_ = 0;
-  boost::unordered_flat_map<std::uint64_t, SmallVector<std::size_t, 4>> numbers_;  // in `written_`, by pid
+  // For each partition id, the positions of its unapplied appends in `written_`, plus `pruned_`.
+  boost::unordered_flat_map<std::uint64_t, SmallVector<std::size_t, 4>> numbers_;
 };
 
 }  // namespace detail
@@ -144,7 +149,7 @@ using detail::HashedRows;
 using detail::Shadow;
 using detail::SortedRows;
 
-// A row that is null or nullopt is erased.
+// The rows that planned but unapplied log entries have changed. Null or nullopt stands for an erased row.
 struct TypedOverlay::Rows {
   Shadow<std::uint64_t, std::unique_ptr<const Queue>, HashedRows> queues;
   Shadow<std::uint64_t, QueueCounters, HashedRows> counters;
@@ -152,17 +157,20 @@ struct TypedOverlay::Rows {
   Shadow<std::uint64_t, std::unique_ptr<const Group>, HashedRows> groups;
   Shadow<std::uint64_t, std::int64_t, HashedRows> cursor_counts;
   Shadow<std::uint64_t, std::optional<Partition>, HashedRows> partitions;
-  Shadow<std::uint64_t, std::string, SortedRows> names;  // of new partitions
-  // By pid and group id.
+  // The names of the partitions that unapplied log entries create, by partition id.
+  Shadow<std::uint64_t, std::string, SortedRows> names;
+  // The cursors that unapplied log entries have changed, by partition id and group id; nullopt if erased.
   Shadow<std::pair<std::uint64_t, std::uint64_t>, std::optional<CursorRow>, HashedRows> cursors;
   detail::PlannedAppends appends;
   Shadow<std::uint64_t, std::int64_t, HashedRows> dropped_below;
 
-  Candidates new_ids;         // queues and groups, by the hash of their names
-  Candidates new_partitions;  // pids, by the hash of the partition's name
-  Candidates new_cursors;     // the groups that get a new cursor, by pid
-  Candidates new_claims;      // pid and group, by the hash of the lease
-  Candidates touched;         // the pids whose row or cursors have changed, by queue
+  Candidates new_ids;  // ids of new queues and groups in unapplied log entries, by the hash of their names
+  Candidates new_partitions;  // ids of new partitions in unapplied log entries, by the hash of their names
+  // Ids of the groups that get a new cursor in unapplied log entries, by partition id.
+  Candidates new_cursors;
+  // Partition and group ids of the leases in unapplied log entries, by the lease's hash.
+  Candidates new_claims;
+  Candidates touched;  // partitions whose row or cursors unapplied log entries have changed, by queue id
 
   void each(const auto& visit) {
     [&](auto&... table) { (visit(table), ...); }(queues, counters, backlogs, groups, cursor_counts,
@@ -234,7 +242,8 @@ std::optional<Pid> TypedOverlay::find_partition(QueueId queue, std::string_view 
   return pid != Pid{} ? std::optional(pid) : std::nullopt;
 }
 
-// Planned partitions have higher pids than all those of the base, so the base is searched first.
+// Partitions of unapplied log entries have higher ids than all those in the underlying store, so the store is
+// searched first.
 std::optional<Pid> TypedOverlay::next_pid(Pid from) const {
   if (const auto applied = base_.next_pid(from)) return applied;
   const auto planned = rows_->names.map().lower_bound(from.value);
@@ -261,7 +270,8 @@ std::optional<CursorRow> TypedOverlay::cursor(Pid pid, GroupId group) const {
 }
 
 void TypedOverlay::each_cursor(Pid pid, VisitCursor visit) const {
-  std::vector<const Group*> added;  // in descending order
+  // The groups whose cursor in this partition is planned but not yet applied, in descending order of name.
+  std::vector<const Group*> added;
   rows_->new_cursors.scan(pid.value, 0, [&](std::uint64_t id, std::uint64_t) {
     if (cursor(pid, {id}) && !base_.cursor(pid, {id})) added.push_back(group({id}));
     return true;
@@ -304,7 +314,8 @@ LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
   const auto is_live = [&](const std::optional<CursorRow>& row) {
     return row && row->worker && row->lease_expires > now_us;
   };
-  // Count the steps that the base took as work: the number of live or of expired leases, whichever is lower.
+  // Add the cost of the store's count of leases to the measure of work: the number of live or of expired
+  // leases, whichever is lower.
   operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);
 
   rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
@@ -332,8 +343,8 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
       changes_readiness(base_.queue(current->queue), *queue(current->queue)))
     return scan_ready(*current, from, end, now_us);
 
-  // The base's ready set may be wrong only for the partitions that the overlay has touched. Compute those
-  // here, and ask the base about the ranges of pids between them.
+  // The store's index of poppable partitions may be wrong only for those that unapplied log entries have
+  // changed. Evaluate those here, and ask the store about the ranges of partition ids between them.
   NextDue out;
   const auto found_in_base = [&](Pid below) {
     const NextDue applied = base_.next_ready(id, from, below, now_us);
@@ -349,9 +360,9 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   return out;
 }
 
-// Finds a ready partition by visiting them all. This is used while a planned change of the group or queue
-// makes the base's ready set unusable. In a large queue the scan would take too long, so the result is
-// `partial` and the pop is repeated after the change has been applied.
+// Finds a partition that the group may pop by visiting them all. This is used while an unapplied change of
+// the group or queue makes the store's index of such partitions unusable. In a large queue the scan would
+// take too long, so the result is `partial` and the pop is repeated after the change has been applied.
 NextDue TypedOverlay::scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (!may_have_ready(*this, group)) return out;
@@ -365,8 +376,8 @@ std::uint64_t TypedOverlay::next_id() const {
   return std::max(next_id_, base_.next_id());
 }
 
-// In this and the following writes, operations_ also counts the work that the store will do on its ready sets
-// when it applies the change.
+// In this and the following writes, the measure of work `operations_` also includes what the store will do to
+// update its indexes of poppable partitions when it applies the change.
 void TypedOverlay::put_queue(Queue row) {
   const QueueId id = row.id;
   const Queue* before = queue(id);
@@ -455,8 +466,8 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
   const auto count = static_cast<std::int64_t>(cursor_count(group));
   rows_->cursor_counts.write(group.value, epoch_) = count - 1;
   rows_->cursors.write({pid.value, group.value}, epoch_).reset();
-  // touch() would skip a deleted partition, but live_leases() still counts its cursors and must see this
-  // change.
+  // Record the partition as changed directly. touch() would skip a deleted partition, but live_leases() still
+  // counts its cursors and must see that this one is erased.
   rows_->touched.write({this->group(group)->queue.value, pid.value}, epoch_);
 }
 

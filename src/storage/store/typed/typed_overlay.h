@@ -7,8 +7,9 @@
 
 namespace queen::store {
 
-// Holds the changed rows by id. It does not copy or change the indexes of the base: a search takes candidates
-// from those and from the changed rows, and confirms each against the current row.
+// Holds the queues, groups, partitions and cursors that unapplied log entries have changed, on top of the
+// store. It does not copy or change the store's indexes: a search takes candidates from those and from the
+// changed rows, and confirms each against the current row.
 class TypedOverlay : public View {
  public:
   ~TypedOverlay() override;
@@ -49,14 +50,15 @@ class TypedOverlay : public View {
 
   // How much memory the planned changes will add to the store once they are applied.
   struct Growth {
-    std::int64_t bytes = 0;  // negative if they free memory
+    std::int64_t bytes = 0;  // memory that the planned changes add to the store; negative if they free some
     bool adds_cursor = false;
   };
 
  protected:
   explicit TypedOverlay(const View& base);
 
-  // These do for the typed rows what the methods of Overlay with similar names do.
+  // These implement Overlay's prune(), clear(), savepoint(), rollback() and changes() for the rows that are
+  // kept as structs, such as partitions and cursors.
   void prune_typed(std::uint64_t applied);
   void clear_typed();
   void typed_savepoint();
@@ -65,13 +67,14 @@ class TypedOverlay : public View {
 
   const View& base_;
   std::uint64_t epoch_ = 0;
-  Growth typed_growth_;  // since the savepoint
+  Growth typed_growth_;  // memory that the changes to partitions, cursors etc. since savepoint() will add
   mutable std::uint64_t operations_ = 0;
 
  private:
   struct Rows;
 
-  // Marks the partition as one whose place in the ready sets of the base may be out of date.
+  // Records that an unapplied log entry has changed the partition, so the store's indexes of poppable
+  // partitions may be wrong about it.
   void touch(Pid pid);
   NextDue scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const;
 

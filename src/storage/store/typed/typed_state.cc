@@ -7,7 +7,8 @@
 namespace queen::store::detail {
 namespace {
 
-// Hashes described fields, so that padding and absent values do not count.
+// Hashes a struct field by field (those in BOOST_DESCRIBE_STRUCT), so that padding and the contents of empty
+// optionals do not count.
 class FieldHash {
  public:
   [[gnu::flatten]] static std::uint32_t of(const auto&... values) {
@@ -199,7 +200,8 @@ void TypedRows::activate(Pid pid, CursorSlot& slot, const CursorRow& row) {
   slot.active->row = row;
   if (!row.worker) return;
   leases.insert(*slot.active);
-  // Give the end as a hint, because a new lease usually expires after all others.
+  // Insert into the group's leases, sorted by expiry, with the end as a hint: a new lease usually expires
+  // last.
   slot.owner->leases.insert(slot.owner->leases.end(), *slot.active);
 }
 

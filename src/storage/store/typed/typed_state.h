@@ -16,12 +16,12 @@
 
 namespace queen::store::detail {
 
-// Finds ids by the hash of a name. The caller has the names, and compares them.
+// A hash index from names to ids that stores only the hashes. The caller has the names, and compares them.
 class NameIndex {
  public:
   void insert(std::uint64_t hash, std::uint64_t id);
   void erase(std::uint64_t hash, std::uint64_t id);
-  // Returns 0 if no id has the name.
+  // Returns the id with this hash for which `has_name(id)` is true, or 0 if there is none.
   template <class HasName>
   std::uint64_t find(std::uint64_t hash, const HasName& has_name) const {
     const Shard& shard = shards_[shard_of(hash)];
@@ -31,7 +31,8 @@ class NameIndex {
   std::size_t size() const { return size_; }
 
  private:
-  // An entry stores the hash, so that the table can be rehashed without reading any name.
+  // An id with the hash of its name. The hash is stored so that the table can be rehashed without reading any
+  // name.
   struct Entry {
     std::uint32_t hash, id_low, id_high;
     std::uint64_t id() const { return std::uint64_t{id_high} << 32 | id_low; }
@@ -54,13 +55,14 @@ class NameIndex {
   using Shard = boost::unordered_flat_set<Entry, Hash, std::equal_to<>>;
   std::size_t shard_of(std::uint64_t hash) const { return hash & (shards_.size() - 1); }
 
-  // A large index is split, so that growing it copies only a small part at a time.
+  // The index's hash tables. A large index is split into many, so that growing it copies only a small part at
+  // a time.
   SmallVector<Shard, 1> shards_ = SmallVector<Shard, 1>(1);
   std::size_t size_ = 0;
 };
 
-// The whole row of a cursor that is not idle. While it has a lease, it is in the index of leases by id, and
-// in that of its group by expiry.
+// The whole row of a cursor that has a lease, retry state or metadata. While it has a lease, it is in the
+// index of leases by id, and in its group's index of leases by expiry.
 struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize_size<true>> {
   using ExpiryHook =
       boost::intrusive::set_member_hook<boost::intrusive::optimize_size<true>,
@@ -83,9 +85,9 @@ struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize
 struct GroupSlot {
   Group group;
   std::size_t cursors = 0;
-  PidSchedule ready;  // by ready_at()
-  // While the ready set is being built, it may lack partitions from this pid on. Those that it has are
-  // correct.
+  PidSchedule ready;  // the partitions with unread messages for the group, and when each may be popped
+  // While the group's index of poppable partitions (`ready`) is being built, it may lack those from this id
+  // on. The ones that it has are correct.
   Pid ready_end = kPidEnd;
   boost::intrusive::multiset<
       ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Expiry>,
@@ -96,7 +98,7 @@ struct GroupSlot {
 struct QueueSlot {
   Queue queue;
   QueueCounters counters;
-  std::uint64_t checksum = 0;  // of the counters
+  std::uint64_t checksum = 0;  // checksum of the queue's counters, to detect memory corruption
   bool dirty = false;
   IdSet pids;
   WriteTimes write_times;
@@ -105,13 +107,14 @@ struct QueueSlot {
   std::optional<BacklogCounters> backlog;
 };
 
-// Nearly all cursors are idle (see is_idle()), so the slot has only the fields that an idle cursor uses. The
-// others are in `active`.
+// A cursor in memory. Nearly all cursors have no lease or retry state (see is_idle()), so only the fields
+// that those use are inline. The others are in `active`.
 struct CursorSlot {
   GroupSlot* owner = nullptr;
   std::int64_t committed = -1, created_at = 0, rate_empty_at = 0;
   std::uint64_t total_consumed = 0;
-  ReleasedLease released;  // valid if has_released; an optional would take 8 more bytes
+  // The last fully acknowledged lease; valid if `has_released`. An optional would take 8 more bytes.
+  ReleasedLease released;
   std::unique_ptr<ActiveCursor> active;
   std::uint32_t checksum = 0;
   bool dirty = false, has_released = false;
@@ -121,31 +124,35 @@ struct CursorSlot {
 };
 static_assert(sizeof(CursorSlot) <= 88, "every partition has one for each of its groups");
 
-// The changes between the starts of two deltas are a generation.
+// A generation is the changes between the starts of two checkpoints. Consecutive ones are told apart by
+// parity.
 enum class Generation : std::uint8_t { none, odd, even };
 
-// Everything of one partition, so that one lookup finds it all.
+// A partition's row, name, cursors and appends in memory, kept together so that one lookup finds them all.
 struct PartitionSlot {
   Partition row;
   std::string name;
-  std::vector<CursorSlot> cursors;  // sorted by name
+  std::vector<CursorSlot> cursors;  // the partition's cursors, sorted by group name
   AppendChain appends;
-  std::int64_t unsaved_from = kNever;  // the appends from this offset on are in no delta yet
+  std::int64_t unsaved_from = kNever;  // no checkpoint has copied the appends from this offset on
   std::uint32_t checksum = 0;
   Generation changed_in = Generation::none;
-  bool dirty = false;  // `row` has changed
+  bool dirty = false;  // the partition's `row` has changed since a checkpoint last copied it
 
   // False if the partition has been deleted, and only its cursors or appends await garbage collection.
   bool exists() const { return row.queue != QueueId{}; }
 };
 
-// The keys that a generation has written or erased. No key is both.
+// The partitions, queues and other keys written or erased between the starts of two checkpoints. No key is
+// listed as both written and erased.
 struct TypedChanges {
   std::vector<Pid> partitions;
   std::vector<QueueId> queues;
   std::vector<Pid> erased_partitions;
   std::vector<std::pair<Pid, std::int64_t>> erased_appends;
-  std::set<std::pair<Keyspace, Bytes>> erased_keys;  // of cursors and queues, which may be written again
+  // The erased keys of cursors and queue counters. It is a set because such a key may be written again, and
+  // is then removed from it.
+  std::set<std::pair<Keyspace, Bytes>> erased_keys;
   TableSize size;
 
   void count(std::size_t bytes) {
@@ -154,13 +161,15 @@ struct TypedChanges {
   }
 };
 
-// A checksum covers the names and fields of a row, and is the same on every node.
+// These return the in-memory checksum of a row. It covers the row's names and fields, and is the same on
+// every node.
 std::uint32_t checksum_of(const QueueSlot& slot);
 std::uint32_t checksum_of(Pid pid, const Queue& queue, const PartitionSlot& slot);
 std::uint32_t checksum_of(Pid pid, std::string_view group, const CursorRow& cursor);
 std::uint32_t checksum_of(Pid pid, const AppendView& append);
 
-// The rows with their indexes, except that ready sets are left to the caller. Both writes and loading use it.
+// The queues, groups and partitions in memory, with their indexes of names and leases. The caller maintains
+// each group's index of poppable partitions. Used both by writes and to load a checkpoint.
 class TypedRows {
  public:
   IdArray<std::unique_ptr<QueueSlot>> queues;
@@ -170,7 +179,7 @@ class TypedRows {
   boost::intrusive::multiset<ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Key>> leases;
   std::uint64_t next_id = 1;
 
-  // These return null if there is none.
+  // These look up a queue, a group or a group's cursor by id, and return null if there is none.
   QueueSlot* queue(QueueId id) const;
   GroupSlot* group(GroupId id) const;
   const CursorSlot* cursor(const PartitionSlot& slot, GroupId id) const;
@@ -180,7 +189,8 @@ class TypedRows {
   GroupSlot& put_group(Group row);
   void erase_queue(QueueId id);
   void erase_group(GroupId id);
-  // These return the change of the bytes that the partition is charged with.
+  // These change a partition, its cursors or its appends, and return by how many bytes that changes the
+  // memory that counts towards its tenant's quota.
   std::int64_t add_partition(Pid pid, PartitionSlot& slot, std::string_view name, const Partition& row);
   std::int64_t erase_partition(Pid pid, PartitionSlot& slot);
   std::pair<CursorSlot&, std::int64_t> put_cursor(Pid pid, PartitionSlot& slot, GroupSlot& owner,
@@ -201,11 +211,13 @@ class TypedRows {
   std::vector<std::unique_ptr<ActiveCursor>> spare_cursors_;
 };
 
-// A row as a checkpoint stores it. It is not `intact` if it fails its checksum in memory.
+// Receives a row encoded as a checkpoint stores it. `intact` is false if the row fails its checksum in
+// memory.
 using VisitEncoded =
     FunctionRef<void(Keyspace keyspace, BytesView key, std::optional<BytesView> value, bool intact)>;
 
-// Gives rows their stored keys and values, in buffers that it reuses. A counter of zero has no value.
+// Encodes partitions, cursors, appends and counters as the keys and values of a checkpoint, in buffers that
+// it reuses. A counter of zero gets no value, so it is not stored.
 class RowEncoder {
  public:
   void partition(Pid pid, const Queue& queue, const PartitionSlot& slot, VisitEncoded visit);
@@ -226,26 +238,30 @@ struct TypedState {
   std::vector<TypedTables::ReadyChange> ready_changes, taken_ready_changes;
 
   std::size_t index_step = SIZE_MAX;
-  std::set<QueueId> unindexed;         // queues whose ready sets or backlog counters may be incomplete
-  QueueId indexed_last;                // continue_indexing() visits the unindexed queues round-robin
-  std::vector<PidSchedule> discarded;  // large ready sets that were replaced, to be freed in steps
+  // Queues whose indexes of poppable partitions, or backlog counts, are still being built.
+  std::set<QueueId> unindexed;
+  QueueId indexed_last;  // the queue that continue_indexing() visited last, to go on round-robin
+  // Large indexes of poppable partitions that were replaced, and that are freed in steps.
+  std::vector<PidSchedule> discarded;
 
   Generation generation = Generation::odd;
-  TypedChanges changes;      // of this generation
-  TypedChanges uncollected;  // of the previous generation, and not yet in `delta`
-  Delta* delta = nullptr;    // the delta being collected, if any
+  TypedChanges changes;      // keys changed since the last checkpoint began
+  TypedChanges uncollected;  // changed keys whose rows the checkpoint in progress has yet to copy
+  Delta* delta = nullptr;    // receives the changed rows for the checkpoint in progress; otherwise null
   RowEncoder encoder;
 
-  // Returns the slot of an existing partition, for a write. If the slot has changes that belong to the delta
-  // being collected, they are added to it first.
+  // Returns an existing partition for a write. If it has changes that the checkpoint in progress has yet to
+  // copy, they are copied first.
   PartitionSlot& change(Pid pid);
-  // Adds the slot's changes of the previous generation, if any, to `delta`. Returns the number of rows.
+  // Copies the partition's rows that changed before the checkpoint in progress began, if any, into that
+  // checkpoint (`delta`). Returns the number of rows.
   std::size_t collect(Pid pid, PartitionSlot& slot);
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
-  // Wakes the group's pops if it has fewer than `leases_before` and its concurrency is limited.
+  // Wakes the group's waiting pops if it now has fewer leases than `leases_before` and its concurrency is
+  // limited.
   void report_ended_lease(const GroupSlot& slot, std::size_t leases_before);
-  // build_ready() starts the group's ready set from scratch, and extend_ready() continues an incomplete one.
-  // Each partition that they visit uses up one of `visits`.
+  // build_ready() starts the group's index of poppable partitions from scratch, and extend_ready() continues
+  // an incomplete one. Each partition that they visit uses up one of `visits`.
   void build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
   void extend_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits);
 };

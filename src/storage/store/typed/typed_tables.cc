@@ -18,7 +18,7 @@ using detail::PartitionSlot;
 using detail::QueueSlot;
 using detail::TypedState;
 
-// About what a row adds to a delta, besides names and hashes.
+// Estimates of the bytes that a changed row adds to a checkpoint, besides its names and deduplication hashes.
 constexpr std::size_t kEncodedPartitionBytes = 80, kEncodedCursorBytes = 120, kEncodedAppendBytes = 28,
                       kEncodedKeyBytes = 12;
 
@@ -30,7 +30,9 @@ void verify_read(const TypedState& state, Pid pid, const CursorSlot& slot) {
   if (state.verify_reads == VerifyReads::yes) detail::RowEncoder().cursor(pid, slot, abort_unless_intact);
 }
 
-// Delays, windows and rate limits change when partitions are ready, but not which have something to read.
+// Recomputes when each partition in the group's index of poppable partitions is due. That suffices after a
+// change of delays, buffering windows or rate limits, which do not affect which partitions have something to
+// read.
 void retime_ready(const TypedView& view, GroupSlot& slot) {
   for (Pid from; const auto pid = slot.ready.next(from, kPidEnd, kNever).pid; from = Pid{pid->value + 1})
     slot.ready.set(*pid, ready_at(view, *pid, slot.group));
@@ -56,7 +58,8 @@ void detail::TypedState::report_ended_lease(const GroupSlot& slot, std::size_t l
     ready_changes.push_back({slot.group.queue, 0});
 }
 
-// Also reports a change at time 0, which wakes the waiting pops so that they look at the new set.
+// Starts rebuilding the group's index of poppable partitions. Also reports a change at time 0, which wakes
+// the waiting pops so that they look at the new index.
 void detail::TypedState::build_ready(const TypedView& view, GroupSlot& slot, std::size_t& visits) {
   if (PidSchedule old = std::exchange(slot.ready, {}); old.size() > visits)
     discarded.push_back(std::move(old));
@@ -220,8 +223,8 @@ NextDue TypedTables::next_ready(GroupId group, Pid from, Pid end, std::int64_t n
   return out;
 }
 
-// Prefetches in several passes over the partitions, because each pass follows pointers in the memory that the
-// previous one has requested.
+// Prefetches into the CPU cache in several loops over the partitions, because each loop follows pointers in
+// the memory that the previous one has requested.
 void TypedTables::prefetch(std::span<const Pid> pids) const {
   if (pids.size() < 2) return;
   SmallVector<const PartitionSlot*, kPrefetchedMax> slots;
@@ -263,8 +266,9 @@ TableSize TypedTables::typed_size(Keyspace keyspace) const {
 void TypedTables::put_queue(Queue row) {
   const Queue* before = queue(row.id);
   const bool rebuilds = changes_readiness(before, row);
-  // Most options change only when a partition is ready, so the existing set can be given new times. Reading
-  // beyond retention also changes which partitions have something to read, so the set must be rebuilt.
+  // Most queue options affect only the time at which a partition may be popped, so each group's index of
+  // those times can be updated in place. `read_beyond_retention` also affects which partitions have something
+  // to read, so the index must be rebuilt.
   const auto has_history = [](const Queue* one) {
     return one != nullptr && one->row && one->row->read_beyond_retention;
   };
@@ -439,7 +443,8 @@ bool TypedTables::continue_indexing() {
 
   const auto next = state.unindexed.upper_bound(state.indexed_last);
   const QueueId id = state.indexed_last = next != state.unindexed.end() ? *next : *state.unindexed.begin();
-  // The queue is inserted again below if a ready set or its backlog count stays incomplete.
+  // The queue is inserted again below if its indexes of poppable partitions or its backlog count stay
+  // incomplete.
   state.unindexed.erase(id);
 
   QueueSlot& slot = *state.rows.queue(id);

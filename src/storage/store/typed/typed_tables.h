@@ -64,31 +64,37 @@ class TypedTables : public View {
   void put_backlog_counters(QueueId id, std::optional<BacklogCounters> row) final;
   std::size_t index_step() const final;
 
-  // Sets index_step(), to at least 1. Until this is called there is no limit, and every write completes the
-  // indexes that it affects.
+  // Limits how many pairs of a partition and a group one write visits to rebuild derived indexes; `visits` is
+  // at least 1. Until this is called there is no limit, and every write completes the indexes that it
+  // affects.
   void set_index_step(std::size_t visits);
-  // Returns whether continue_indexing() has work to do.
+  // Returns whether some derived indexes have yet to be built or freed by continue_indexing().
   bool indexing() const;
-  // Continues to build incomplete ready sets and backlog counters, for one index_step(). Changes no row.
-  // Returns true if it has completed a queue that has a maxSize. An overlay keeps its own incomplete copy of
-  // that queue's counters until its changes to the queue are pruned.
+  // Does one bounded step (see index_step()) of building incomplete indexes of poppable partitions and
+  // backlog counts. Changes no row. Returns true if it has completed a queue that has a maxSize. The
+  // planner's overlay keeps its own incomplete copy of that queue's counts until its changes to the queue are
+  // pruned.
   bool continue_indexing();
 
-  // Starts loading the partitions, their first cursors and their last appends into the cache, up to
-  // kPrefetchedMax of them. They need not exist.
+  // Prefetches up to kPrefetchedMax partitions, with their first cursors and last appends, into the CPU
+  // cache. The partitions need not exist.
   void prefetch(std::span<const Pid> pids) const;
-  // Like find_partition() for each name, but compares only hashes, so a pid may be wrong. The queue exists.
+  // Looks up the id of each named partition, but compares only the hashes of names, so an id may be wrong.
+  // The queue must exist.
   void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
 
-  // Like next_partition(), but skips most partitions whose `last_write_at` is before `since_us`. Write times
-  // are kept to about a second and for blocks of 64 pids, so a recent write makes its whole block match.
+  // Returns the queue's lowest partition id from `from` on that may have been written at or after `since_us`.
+  // Write times are kept to about a second and for blocks of 64 ids, so a recent write makes its whole block
+  // match.
   std::optional<Pid> next_written(QueueId queue, Pid from, std::int64_t since_us) const;
 
-  // Returns the rows of `partitions`, `cursors` or `txns` and what they are charged with, in constant time.
+  // Returns the number of rows and the accounted memory of the table of partitions, cursors or appends, in
+  // constant time.
   TableSize typed_size(Keyspace keyspace) const;
 
-  // Returns the times that writes have put into ready sets since the last call, for waking up pops. The
-  // result is valid until the next call, and may have repeats.
+  // A time at which a partition of `queue` can be popped. take_ready_changes() returns those that writes have
+  // set since its last call, for waking up pops. Its result is valid until the next call, and may have
+  // repeats.
   struct ReadyChange {
     QueueId queue;
     std::int64_t at_us = 0;
@@ -96,10 +102,10 @@ class TypedTables : public View {
   };
   std::vector<ReadyChange>& take_ready_changes();
 
-  // Does the work of Store::load() in two parts, for one or more rows of the same typed table. This call
-  // decodes the rows, and is thread-safe. The function that it returns borrows `rows` and adds them to the
-  // store. Such functions must be called in the order that load() requires, but may run while another thread
-  // loads an ordered table. Their errors: corrupt (names the keyspace, key and cause).
+  // Loads checkpoint rows of one table (partitions, cursors, appends or counters) in two parts. This call
+  // decodes one or more rows, and is thread-safe. The function that it returns borrows `rows` and adds them
+  // to the store. Such functions must be called in the order of tables and keys, but may run while another
+  // thread loads a table of encoded rows. Their errors: corrupt (names the keyspace, key and cause).
   UniqueFunction<Status()> decode_typed(std::span<const DeltaRow> rows);
 
   // Compares every derived index and count with the rows. Returns a line for each that differs.
@@ -110,28 +116,32 @@ class TypedTables : public View {
 
   detail::MemoryAccounts& accounts();
   const detail::MemoryAccounts& accounts() const;
-  // Charges all typed rows to the accounts `to`. Call it before charging the ordered tables, because it also
-  // records the tenant of each partition.
+  // Adds the memory of all queues, groups, partitions, cursors and appends to their tenants in `to`. Call it
+  // before charging the other tables, because it also records the tenant of each partition.
   void charge_typed(detail::MemoryAccounts& to) const;
   // Returns the sum of the checksums of the rows written since the last call.
   std::uint64_t take_typed_write_sum();
 
-  // Reads `queues` and `groups`, ignoring rows that do not decode, and builds the indexes.
+  // Finishes loading a checkpoint: decodes the tables `queues` and `groups`, ignoring rows that do not
+  // decode, and builds the derived indexes.
   void end_typed_load();
-  // Visits the rows of a typed keyspace as a checkpoint stores them, in key order.
+  // Visits the rows of a table that is kept as structs in memory, in key order, encoded as a checkpoint
+  // stores them.
   void scan_typed(Keyspace keyspace, const Visit& visit) const;
 
-  // Estimates the rows and encoded bytes that have changed since begin_typed_delta().
+  // Estimates the number and encoded size of the partitions, cursors, appends and counters that have changed
+  // since the last checkpoint began.
   TableSize typed_changes() const;
-  // Starts encoding the changed rows, as they are now, into `out`, which must stay in place until
-  // collect_typed() returns false. Until then a write adds its partition to `out` first, so `out` is guarded
-  // by the write lock. A row that fails its checksum is added with a wrong one, which fails the checkpoint.
+  // Starts a checkpoint: the changed rows will be encoded, as they are now, into `out`, which must stay in
+  // place until collect_typed() returns false. Until then a write to a partition first adds it to `out`, so
+  // `out` is guarded by the write lock. A row that fails its checksum is added with a wrong one, which fails
+  // the checkpoint.
   void begin_typed_delta(Delta& out);
-  // Encodes about `rows` more rows. Returns whether some are left.
+  // Encodes about `rows` more changed rows for the checkpoint in progress. Returns whether some are left.
   bool collect_typed(std::size_t rows);
 
-  // Like Store::verify(), for a typed keyspace, under the caller's lock. A step may exceed `rows_max` by the
-  // cursors of one partition.
+  // Verifies the checksums of up to `rows_max` rows after `from`, in a table that is kept as structs, under
+  // the caller's lock. A call may exceed `rows_max` by the cursors of one partition.
   Result<VerifyProgress> verify_typed(const ScanPosition& from, std::size_t rows_max) const;
 
  private:

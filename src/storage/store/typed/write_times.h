@@ -6,26 +6,28 @@
 
 namespace queen::store::detail {
 
-// Keeps the time of the latest write for each block of 64 pids, rounded to about a second. For consecutive
-// pids that takes less than a byte per partition, and most writes change nothing. The parameter `pids` is
-// always the set of the queue's partitions.
+// Keeps the time of the latest write for each block of 64 partition ids, rounded to about a second. For
+// consecutive ids that takes less than a byte per partition, and most writes change nothing. The parameter
+// `pids` of the methods is always the set of the queue's partitions.
 class WriteTimes {
  public:
-  // Times are stored negated, because a PidSchedule finds the entries up to a time, and this class needs
-  // those since a time.
+  // Rounds a time to about a second and negates it, because the underlying PidSchedule finds the entries up
+  // to a time, and this class needs those since a time.
   static std::int64_t rank_of(std::int64_t us) { return -(us >> 20); }
 
   void note(Pid pid, std::int64_t at_us) {
     if (rank_of(at_us) < blocks_.due_us(block_of(pid.value)))
       blocks_.set(block_of(pid.value), rank_of(at_us));
   }
-  // Call it when `pid` has left `pids`.
+  // Forgets the write time of the block of 64 ids that contained `pid`, if the block is now empty. Call it
+  // after `pid` has been removed from `pids`.
   void erased(const IdSet& pids, Pid pid) {
     const Pid block = block_of(pid.value);
     const auto left = pids.next(block.value * kBlockPids);
     if (!left || block_of(*left) != block) blocks_.set(block, kNever);
   }
-  // See TypedTables::next_written().
+  // Returns the lowest partition id in `pids`, from `from` on, that may have been written at or after
+  // `since_us`.
   std::optional<std::uint64_t> next(const IdSet& pids, Pid from, std::int64_t since_us) const {
     const auto first = pids.next(from.value);
     const auto block = first ? blocks_.next(block_of(*first), kPidEnd, rank_of(since_us)).pid : std::nullopt;
