@@ -21,7 +21,8 @@ Error apply_error(EntryIndex index, std::string_view what) {
   return {Errc::corrupt, fmt::format("entry {} cannot be applied: {}", index.value, what)};
 }
 
-// Checks that the entry is well formed, and that it continues the clock and the id allocators in `state`.
+// Checks that the log entry is well formed and follows on from `state`: its timestamp must not go back, and
+// its first partition id and KV version must be the next unused ones.
 Status check_against(const LogState& state, EntryIndex index, const Entry& entry) {
   if (Status status = validate_entry(entry); !status) return apply_error(index, status.error().what);
   if (entry.now_us < state.last_now_us)
@@ -45,9 +46,10 @@ void advance(LogState& state, const Entry& entry) {
   }
 }
 
-// Collects the queues whose waiting pops must be woken, now or later. The store's changes to the ready sets
-// cover registered groups. An unregistered group has no ready set, so the effects are visited too, for its
-// pinned pops that wait for a limit.
+// Collects the queues whose waiting pops must be woken after a log entry, now or later. For registered
+// groups, the store reports the changes to its indexes of poppable partitions. An unregistered group, which
+// pops partitions by name, has no such index, so the entry's changes are visited too, for its pops that wait
+// for a rate or concurrency limit.
 class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}
@@ -94,8 +96,8 @@ class WakeUpCollector {
     list.erase(std::unique(list.begin(), list.end()), list.end());
   }
 
-  // Wakes the partition's queue if the partition has messages after `committed`. Returns the partition, if it
-  // exists.
+  // Wakes the pops that wait on the partition's queue if the partition has messages after the offset
+  // `committed`. Returns the partition, if it exists.
   std::optional<store::Partition> add_if_unread(Pid pid, std::int64_t committed) {
     auto partition = store_.partition(pid);
     if (!partition || partition->last_offset <= committed) return partition;
@@ -109,7 +111,7 @@ class WakeUpCollector {
   Applied out_;
 };
 
-// Adds the effect's and command's indexes to `error`.
+// Adds to `error` which of the log entry's effects (state changes) failed, and which command produced it.
 Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
   std::size_t command = 0;
   while (command < entry.commands.size() &&
@@ -122,8 +124,8 @@ Error at_effect(const Error& error, const Entry& entry, std::uint32_t effect) {
       error.sys_errno};
 }
 
-// Adds the rows that this entry wrote to the digest chain. Replicas with the same digest at the same index
-// have gone through the same states.
+// Adds the rows that this log entry wrote to the running hash of all writes. Replicas with the same hash at
+// the same index have gone through the same states.
 Status extend_chain(store::Store& store, EntryIndex index) {
   const auto before = meta_number(store, store::kMetaDigestChain, 0);
   if (!before) return before.error();
@@ -182,7 +184,8 @@ Result<Applied> apply_skip_marker(store::Store& store, EntryIndex index, std::ui
   return Applied{};
 }
 
-// A control entry is not planned, so it need not continue the clock and the id allocators.
+// Applies a log entry without commands, such as a membership change. It was not planned against the store, so
+// its timestamp and next ids are not checked against those of the previous entry.
 Result<Applied> apply_control(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry) {
   if (is_skip_marker(entry)) return apply_skip_marker(store, index, term, entry);
   if (entry.effects.empty()) return Applied{};
@@ -193,7 +196,7 @@ Result<Applied> apply_control(store::Store& store, EntryIndex index, std::uint64
   return Applied{};
 }
 
-// Adds the entry to the term starts if it is the first of its term.
+// If the log entry is the first of its Raft term, adds it to the stored list of where each term starts.
 Status record_term(store::Store& store, EntryIndex index, std::uint64_t term) {
   if (term == 0) return {};
   const auto applied_term = meta_number(store, store::kMetaAppliedTerm, 0);
@@ -227,7 +230,8 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   if (index.value != *applied + 1)
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
-  // Rows written between entries are local to this node, and must stay out of the digest chain.
+  // Discard the checksums of rows written since the last log entry. Those rows are local to this node, and
+  // must stay out of the hash of writes that replicas compare.
   store.take_write_sum();
   auto out = entry.commands.empty() ? apply_control(store, index, term, entry)
                                     : apply_commands(store, index, entry, crash_points);

@@ -32,30 +32,31 @@
 
 namespace queen::machine {
 
-// The wake-ups that an applied entry requires.
+// The result of applying a log entry: which waiting pops and background jobs must be woken.
 struct Applied {
   struct QueueTouched {
     std::string tenant, queue;
     auto operator<=>(const QueueTouched&) const = default;
   };
   std::vector<QueueTouched> queues;  // queues that may have new messages to read; sorted, unique
-  // A queue in which a lease, delay or window ends at time `at`.
+  // A queue whose waiting pops must be woken at time `at`, when a lease, delay or buffering window ends.
   struct ScheduledWakeUp {
     std::string tenant, queue;
-    std::int64_t at = 0;  // µs since the epoch; later than the entry's timestamp
+    std::int64_t at = 0;  // when to wake the queue's pops, in µs since the epoch; after the entry's timestamp
     auto operator<=>(const ScheduledWakeUp&) const = default;
   };
-  std::vector<ScheduledWakeUp> later;  // distinct, sorted
+  std::vector<ScheduledWakeUp> later;  // queues whose pops must be woken at a later time; sorted, unique
   // The earliest due time of the timers that the entry scheduled, in µs since the epoch.
   std::optional<std::int64_t> timer_due;
-  // Partitions that an append has left above `retentionMessages` or `retentionBytes`; they may repeat.
+  // The partitions that a push has left above their queue's `retentionMessages` or `retentionBytes`. May have
+  // duplicates.
   std::vector<Pid> over_limit;
   bool skipped = false;  // the entry was already applied, and nothing changed
 };
 
-// Validates the entry, executes its effects in order and updates the metadata, the applied index last. Takes
-// the store's write lock. Errors: corrupt (an index gap or violated invariant). After an error the store may
-// be partly updated and the node must stop; a restart replays from the checkpoint.
+// Validates the log entry, executes its effects (state changes) in order, and last updates the applied index.
+// Takes the store's write lock. Errors: corrupt (an index gap or violated invariant). After an error the
+// store may be partly updated and the node must stop; a restart replays from the checkpoint.
 Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t term, const Entry& entry,
                             CrashPoints* crash_points = nullptr);
 
@@ -63,7 +64,7 @@ EntryIndex applied_index(const store::View& view);
 // Returns the rolling digest of all changes to replicated rows. It is equal on nodes of one version that
 // applied the same entries, regardless of batching or restarts.
 std::uint64_t digest_chain(const store::View& view);
-// Returns the greatest applied entry or message timestamp, which the API reports as `safeTime`.
+// Returns the greatest timestamp of any applied log entry or message, which the API reports as `safeTime`.
 std::int64_t safe_time_us(const store::View& view);
 
 }  // namespace queen::machine

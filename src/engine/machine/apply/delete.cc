@@ -12,8 +12,9 @@ using store::AnyTable, store::Owner;
 
 constexpr std::size_t kAll = AnyTable::kAll;
 
-// Erases up to `limit` rows of the partition from the ordered tables that `in` selects, and returns their
-// number. The partition's row in `garbage` stays, because it records the progress of the deletion.
+// Erases up to `limit` rows of the partition from the tables of encoded rows for which `in` is true, and
+// returns their number. The partition's row in the table `garbage` stays, because it records the progress of
+// the deletion.
 std::size_t erase_rows_of(View& view, Pid pid, std::size_t limit, bool (*in)(const AnyTable&)) {
   std::size_t erased = 0;
   for (const AnyTable& table : store::kTables)
@@ -55,8 +56,8 @@ std::size_t erase_appends(View& view, Pid pid, std::size_t limit) {
   return count;
 }
 
-// Erases the partition's own row and its base, and updates its queue's counters. Its cursors and append rows
-// stay.
+// Erases the partition's own row and the row that locates its compacted records, and updates its queue's
+// counters. Its cursors and the metadata of its appends stay.
 void erase_partition(View& view, Pid pid) {
   set_base(view, pid, std::nullopt);
   const store::Partition partition = view.partition(pid).value();
@@ -74,16 +75,18 @@ void make_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t dele
   erase_partition(view, pid);
 }
 
-// The stages of garbage collection, in order. The values are persisted in GarbageRow::resume.
+// The stages in which a deleted partition's rows are removed, in order. The values are persisted in
+// GarbageRow::resume.
 enum class Stage : std::uint8_t { cursors, tables_by_pid, appends, other_tables, last };
 
-// Deletes up to `left` rows of garbage partitions.
+// Removes a limited number (`left`) of the rows that deleted partitions have left behind.
 class Chunk {
  public:
   Chunk(View& view, std::size_t left) : view_(view), left_(left) {}
 
   bool spent() const { return left_ == 0; }
-  // Deletes rows of one garbage partition, resuming at the stage where the previous chunk stopped.
+  // Removes rows of one deleted partition, resuming at the stage where the previous removal ran out of its
+  // row limit.
   Status take(Pid pid) {
     const auto found = store::kGarbage.try_get(view_, pid);
     if (!found) return found.error();
@@ -93,7 +96,7 @@ class Chunk {
     auto stage = static_cast<Stage>(row.resume && !row.resume->empty() ? row.resume->front() : '\0');
     for (; stage < Stage::last; stage = static_cast<Stage>(static_cast<int>(stage) + 1)) {
       left_ -= run(stage, pid);
-      if (spent()) break;  // this stage may have more rows
+      if (spent()) break;  // the row limit is used up, and this stage of the removal may have more rows
     }
 
     if (spent()) {
@@ -130,7 +133,8 @@ Status erase_position(const EffectContext& context, const store::DeadLetterRow& 
   return {};
 }
 
-// Erases a dead letter and its `dlq_by_pos` entry, and updates the queue's counter.
+// Erases a dead letter and its entry in the index by offset (`dlq_by_pos`), and decrements the queue's count
+// of dead letters.
 Status erase_dead_letter(const EffectContext& context, std::string_view tenant, std::string_view queue,
                          const Uuid& dlq_id) {
   const store::KeyOf<store::DlqKey> key{tenant, queue, dlq_id};
@@ -246,7 +250,8 @@ Status run(const EffectContext& context, const ErasureSet& effect) {
   return {};
 }
 
-// Traces are erased first and by erase_trace(), because their rows in the trace indexes must go with them.
+// Erases up to `effect.limit` rows of a deleted tenant. Trace events go first and through erase_trace(),
+// because their rows in the trace indexes must go with them.
 Status run(const EffectContext& context, const TenantPurge& effect) {
   const auto traces = store::kTraces.keys_of_tenant(context.view, effect.tenant, effect.limit);
   for (const Bytes& key : traces)

@@ -6,7 +6,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// Writes or deletes a row and its entry in `producer_expiry`. Returns the row that it replaces.
+// Writes or deletes the row of an idempotent producer or transactional id, with its entry in the index by
+// expiry time. Returns the row that it replaces.
 template <class Key, class Row>
 Result<std::optional<Row>> replace_expiring(const EffectContext& context, const store::Table<Key, Row>& table,
                                             const Key& name, const std::optional<Row>& row) {
@@ -27,7 +28,8 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, const 
   return old;
 }
 
-// Calls `change(counters, queue)` if the topic has a maxSize.
+// Lets `change(counters, queue)` update the topic's backlog counts. Does nothing unless the topic has a
+// maxSize.
 void update_staged(View& view, std::string_view tenant, std::string_view topic, const auto& change) {
   const store::Queue* queue = view.find_queue(tenant, topic);
   const store::BacklogCounters* current = queue != nullptr ? view.backlog_counters(queue->id) : nullptr;
@@ -83,8 +85,8 @@ Status run(const EffectContext& context, const TransactorSet& effect) {
 Status run(const EffectContext& context, const StagedInsert& effect) {
   update_staged(context.view, effect.key.tenant, effect.row.topic,
                 [&](auto& counters, const store::Queue& queue) {
-                  // An erasure replaces a staged row by one with fewer records, so the old row's count is
-                  // subtracted.
+                  // A request to erase data replaces an open transaction's batch by one with fewer records,
+                  // so first subtract any old batch from the backlog.
                   if (const auto old = store::kStaged.try_get(context.view, effect.key); old && *old)
                     store::count_staged(counters, queue, effect.key.producer_id, **old, -1);
                   store::count_staged(counters, queue, effect.key.producer_id, effect.row, 1);

@@ -26,7 +26,8 @@ std::size_t key_bytes(std::initializer_list<std::string_view> names) {
 }
 constexpr std::size_t kLeaseKeyBytes = 38;
 
-// queue_named() and group_named() create an id for a name that has none yet.
+// queue_named() and group_named() return the queue or group with this name, and create it in memory, with a
+// new id, if there is none.
 const store::Queue& queue_named(View& view, const std::string& tenant, const std::string& name) {
   if (const store::Queue* found = view.find_queue(tenant, name)) return *found;
   const store::QueueId id{view.next_id()};
@@ -52,8 +53,8 @@ Status run(const EffectContext& context, const QueueUpsert& effect) {
     context.view.put_backlog_counters(
         id, store::count_backlog(context.view, *context.view.queue(id), context.view.index_step()));
 
-  // Each partition whose pause has changed is written again unchanged, because a write updates the ready
-  // sets.
+  // Rewrite, unchanged, each partition that was just paused or resumed, because a write updates the groups'
+  // indexes of poppable partitions.
   for (const store::QueueRow* row : {&before, &effect.row})
     for (const store::PartitionPause& pause : row->pauses.partitions) {
       if (before.pauses.stops(pause.pid) == effect.row.pauses.stops(pause.pid)) continue;
@@ -128,7 +129,7 @@ Status run(const EffectContext& context, const Append& effect) {
 
 Status run(const EffectContext& context, const CursorSet& effect) {
   const auto partition = context.view.partition(effect.pid);
-  if (!partition) return {};  // the partition was deleted
+  if (!partition) return {};  // ignore the cursor update, because its partition was deleted
 
   const std::size_t bytes = sizeof(Pid) + key_bytes({effect.group});
   if (effect.row.worker) context.check_key(Keyspace::cursors, kLeaseKeyBytes + bytes);
@@ -196,8 +197,8 @@ Status run(const EffectContext&, const Noop&) {
   return {};
 }
 
-// Calls the overload of run() for the effect. From here, those of this file and of run_effect.h are all
-// visible.
+// Calls the overload of run() for this type of effect (state change). It is defined here so that the
+// overloads in this file and those in run_effect.h are all visible.
 Status run_any(const EffectContext& context, const auto& effect) {
   return run(context, effect);
 }

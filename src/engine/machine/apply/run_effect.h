@@ -21,11 +21,11 @@ struct EffectContext {
   EntryIndex index;
   std::uint32_t ordinal = 0;
   std::int64_t now_us = 0;
-  // Set if the effect has tried to write a key that is empty or too long for the checkpoint. The effect must
-  // then be undone.
+  // Set if the effect (a state change of a log entry) has tried to write a key that is empty or too long for
+  // the checkpoint. The effect must then be undone.
   mutable std::optional<InvalidKey> invalid_key = {};
 
-  // Returns whether a key may have this size. If not, sets `invalid_key`.
+  // Returns whether a key of `bytes` bytes can be stored. If not, sets `invalid_key`.
   bool check_key(Keyspace keyspace, std::size_t bytes) const;
   void put(Keyspace keyspace, BytesView key, BytesView value) const {
     if (check_key(keyspace, key.size())) view.put(keyspace, key, value);
@@ -35,7 +35,7 @@ struct EffectContext {
            const typename Table::RowType& row) const {
     put(table.keyspace, key.bytes(), table.encode(row));
   }
-  // Erases the row if `row` is empty.
+  // Writes `row` under `key`, or erases the key if `row` is nullopt.
   template <class Table>
   void set(const Table& table, const store::KeyOf<typename Table::KeyType>& key,
            const std::optional<typename Table::RowType>& row) const {
@@ -44,10 +44,12 @@ struct EffectContext {
   }
 };
 
-// Like machine::run_effect(), but leaves an invalid key to the caller.
+// Executes one state change of a log entry. A key that is empty or too long is not an error here: the caller
+// must check `context.invalid_key`.
 Status run_effect(const EffectContext& context, const Effect& effect);
 
-// Returns the error for an effect that contradicts the store. During apply, it stops the node.
+// Returns the error for a log entry's change that contradicts the store. While the log is applied, it stops
+// the node.
 Error fatal(std::string what);
 
 void add_to_counter(View& view, store::QueueId queue, std::int64_t store::QueueCounters::* counter,
@@ -56,8 +58,8 @@ void add_to_counter(View& view, store::QueueId queue, std::int64_t store::QueueC
 // Erases up to `limit` of the partition's dead letters whose offsets are in the half-open range.
 Status erase_dead_letters(const EffectContext& context, store::QueueId queue, Pid pid,
                           std::pair<std::int64_t, std::int64_t> offsets, std::size_t limit);
-// Writes or erases the base of a partition that exists, with its rows in `base_owners` and its share of the
-// queue's retained bytes.
+// Writes or erases the row that locates a partition's compacted records, and updates the index `base_owners`
+// and the queue's retained bytes. The partition must exist.
 void set_base(View& view, Pid pid, const std::optional<store::BaseRow>& row);
 // Erases a trace event and its entries in `trace_names` and `trace_expiry`.
 Status erase_trace(View& view, BytesView key);

@@ -4,8 +4,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// Erases the `timers_due` entry of the timer that the effect `timer` names, and returns the timer's row, if
-// it exists. Errors: corrupt.
+// Removes the timer that `timer` names from the index by due time, and returns the timer's row, if it exists.
+// Errors: corrupt.
 Result<std::optional<store::TimerRow>> take(const EffectContext& context, const auto& timer) {
   auto row = store::kTimers.try_get(context.view, {timer.tenant, timer.queue, timer.key});
   if (row && *row)

@@ -4,7 +4,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// Returns one more than the message's highest sequence number, which preserves order after events expire.
+// Returns the sequence number for a message's next trace event: one more than its highest, which preserves
+// the order after older events expire.
 Result<std::uint64_t> next_sequence(const View& view, const TraceAppend& effect) {
   constexpr std::uint64_t kLast = ~0ULL;
   const auto last = view.last_at_or_below(

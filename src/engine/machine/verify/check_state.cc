@@ -23,9 +23,11 @@ using store::CounterScope;
 struct Sums {
   std::int64_t dead_letters = 0, retained_bytes = 0, last_push_us = 0;
 };
-using SumsByQueue = std::map<std::pair<std::string, std::string>, Sums>;  // by tenant and name
+// Totals recomputed from the rows of each queue, by tenant and queue name.
+using SumsByQueue = std::map<std::pair<std::string, std::string>, Sums>;
 
-// Skips keys that cannot be parsed; the row check reports them.
+// Recomputes each queue's number of dead letters, retained bytes and last push time from the rows. Skips keys
+// that cannot be parsed, which store::check_row() reports.
 SumsByQueue sums_of(const View& view) {
   SumsByQueue out;
   store::kQueues.each(view, {}, [&](const store::Stored<store::QueueKey, store::QueueRow>& row) {
@@ -86,7 +88,8 @@ class StateCheck {
   }
 
  private:
-  // Calls `check` for each row of the keyspace. Meanwhile, report() and expect() refer to that row.
+  // Calls `check` for each row of the table. During the call, report() and expect() attribute their findings
+  // to that row.
   void each_stored(Keyspace keyspace, FunctionRef<void(BytesView key, BytesView value)> check) {
     view_.scan_stored(keyspace, [&](BytesView key, BytesView value) {
       keyspace_ = keyspace;
@@ -95,7 +98,8 @@ class StateCheck {
       return true;
     });
   }
-  // `check` is a lambda or a method of (Key, Row). Skips rows that do not decode; the row check reports them.
+  // Calls `check`, a lambda or a method, with the decoded key and row of each row of the table. Skips rows
+  // that do not decode, which store::check_row() reports.
   void each(const auto& table, auto check) {
     each_stored(table.keyspace, [&](BytesView key, BytesView value) {
       const auto name = table.parse(key);
@@ -127,7 +131,7 @@ class StateCheck {
     if (!holds) report(what);
   }
 
-  // Returns whether `index` has a row with the key `at` that refers to the row being visited.
+  // Returns whether the row of the index table under the key `at` points to the row being checked.
   template <class Index>
   bool refers_here(const Index& index, const store::KeyOf<typename Index::KeyType>& at) const {
     return index.find(view_, at) == index.encode(key_);
@@ -192,7 +196,8 @@ class StateCheck {
     expect(store::kQueues.contains(view_, {row.tenant, row.queue}), "its queue does not exist");
   }
 
-  // Deleting a queue removes its partitions before its row, so a paused partition may no longer exist.
+  // Checks that the partitions that a queue has paused belong to it. They need not exist, because deleting a
+  // queue removes its partitions before its row.
   void paused_partitions(const store::QueueKey& name, const store::QueueRow& row) {
     for (const store::PartitionPause& paused : row.pauses.partitions)
       if (const auto partition = store::named_partition(view_, paused.pid))
@@ -273,7 +278,8 @@ class StateCheck {
     });
   }
 
-  // Checks that each partition's append rows are contiguous from rows_start to last_offset.
+  // Checks that each partition's appends (one row per push) cover its offsets without gaps, from rows_start
+  // to last_offset.
   void append_rows() {
     std::optional<Pid> pid;
     std::optional<store::PartitionRow> row;
@@ -287,7 +293,7 @@ class StateCheck {
         pid = name->pid;
         row = is_garbage(*pid) ? std::nullopt : store::named_partition(view_, *pid);
         if (!row && !is_garbage(*pid)) report("its partition does not exist");
-        // The first row may start below rows_start.
+        // A partition's first append row must cover the offset rows_start, but may begin below it.
         if (row && name->base_offset > row->rows_start)
           report(fmt::format("append rows begin here, rows_start is {}", row->rows_start));
         next = name->base_offset;
@@ -389,7 +395,8 @@ class StateCheck {
     expect(!partition || partition->tenant == query->second, "its partition belongs to another tenant");
   }
 
-  // Consumer statistics are computed from cursors and have no counters.
+  // Compares a queue's stored counters with the totals recomputed from its rows. Consumer statistics are not
+  // checked: they are computed from cursors and have no counters.
   void counters(std::string_view tenant, std::string_view name, const Sums& sums) {
     keyspace_ = Keyspace::counters;
     const store::Queue* queue = view_.find_queue(tenant, name);
@@ -405,7 +412,8 @@ class StateCheck {
     check(Counter::retained_bytes, counted.retained_bytes == sums.retained_bytes,
           fmt::format("the counter is {} but the partitions retain {} bytes", counted.retained_bytes,
                       sums.retained_bytes));
-    // The counter may be later if the most recently written partition was deleted.
+    // The queue's last push time may be later than that of all its partitions, if the most recently written
+    // one was deleted.
     check(Counter::last_push_us, counted.last_push_us >= sums.last_push_us,
           fmt::format("the last push time is {} but a partition was written at {}", counted.last_push_us,
                       sums.last_push_us));
@@ -416,7 +424,7 @@ class StateCheck {
   Findings& findings_;
   Keyspace keyspace_ = Keyspace::meta;
   Bytes key_;
-  std::map<Uuid, std::string> streams_tenants_;  // by query
+  std::map<Uuid, std::string> streams_tenants_;  // the tenant of each stream-processing query, by query id
   std::uint64_t next_pid_ = 1, kv_version_next_ = 1;
   std::int64_t max_created_at_us_ = 0;
 };

@@ -10,8 +10,9 @@
 
 namespace queen::machine {
 
-// Adds each inconsistency to `findings`, attributed to the file `path`. Skips garbage partitions, and rows
-// that cannot be decoded (store/schema/tables.h reports those).
+// Checks that the store's tables and indexes agree, and adds each inconsistency to `findings`, attributed to
+// the file `path`. Skips deleted partitions that await garbage collection, and rows that cannot be decoded
+// (store::check_row() reports those).
 void check_state(const store::Store& rows, const std::string& path, Findings& findings);
 
 }  // namespace queen::machine
