@@ -26,9 +26,9 @@
 namespace queen::qlog::detail {
 
 // The exclusive lock that protects changes to a log's files. It is held across I/O, and any thread may unlock
-// it. The writer locks every log of a group, possibly thousands, in no fixed order. That cannot deadlock
-// because all other threads use try_lock(). This is not a Mutex because ThreadSanitizer would report the lock
-// order and supports only 64 held mutexes.
+// it. For a group commit the writer locks every log that it writes, possibly thousands, in no fixed order.
+// That cannot deadlock because all other threads use try_lock(). This is not a Mutex because ThreadSanitizer
+// would report the lock order and supports only 64 held mutexes.
 class THREAD_SAFETY(capability("mutex")) LogLock {
  public:
   void lock() THREAD_SAFETY(acquire_capability()) {
@@ -64,7 +64,7 @@ inline bool lists_file(const std::vector<std::uint32_t>& ids, std::uint32_t id) 
 // Returns whether `error` is EMFILE or ENFILE, which may be transient.
 bool out_of_descriptors(const Error& error);
 
-// The state shared by all logs of a node. Must outlive them.
+// The caches, options and disk that all logs of a node share. Must outlive the logs.
 struct SharedState {
   SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
               disk::Open open_mode_in = disk::Open::read_write);
@@ -75,7 +75,8 @@ struct SharedState {
   LruCache<disk::File> files;
   Logger log;
   IndexCache indexes;
-  LruCache<const SeqPoints> points;  // the SeqPoints of sealed files, limited by their bytes
+  // For sealed files, the sparse maps from entry index to byte position. The cache limits their total size.
+  LruCache<const SeqPoints> points;
   DamageReports damage;
   std::atomic<std::uint64_t> scrubbed_bytes{0}, scrub_rounds{0};
 
@@ -84,18 +85,19 @@ struct SharedState {
   // Opens a file. When out of descriptors, empties the file cache and retries with backoff. Errors: busy
   // (after ten seconds, or after stop_waiting()) and those of Disk::open.
   Result<std::unique_ptr<disk::File>> open(const std::string& path, disk::Open mode);
-  // Syncs a directory, waiting for a descriptor like open().
+  // Syncs a directory. If the process is out of file descriptors, waits for one as open() does.
   Status sync_dir(const std::string& directory);
   void stop_waiting() { waits_.store(false, std::memory_order_relaxed); }
 
-  // Makes open_file(key) return `file` while a rewritten file awaits its rename. Only one file can be pinned;
-  // nullptr unpins it.
+  // Makes open_file(key) return `file`, a rewritten copy of a log file that has not been renamed into place
+  // yet. Only one file can be pinned; nullptr unpins it.
   void pin(const FileKey& key, std::shared_ptr<disk::File> file);
   void keep_points(const FileKey& key, SeqPoints of_file);
-  // Evicts a file, its indexes and its damage report. Readers that have the file open can keep using it.
+  // Evicts a log file's handle, indexes and damage report from the caches. Readers that have the file open
+  // can keep using it.
   void drop(const FileKey& key);
-  // Returns a unique generation for a rewritten file or a new log, both of which can reuse a file id. Files
-  // found by recovery have generation 0.
+  // Returns a unique number that tells a rewritten file, or a file of a recreated log, from an earlier file
+  // with the same id in the caches. Files found by recovery have generation 0.
   std::uint32_t next_generation() { return generations_.fetch_add(1, std::memory_order_relaxed) + 1; }
 
  private:
@@ -104,7 +106,7 @@ struct SharedState {
   std::shared_ptr<disk::File> pinned(const FileKey& key);
 
   std::atomic<std::uint32_t> generations_{0};
-  std::atomic<bool> waits_{true};  // whether to wait for descriptors
+  std::atomic<bool> waits_{true};  // whether open() waits for a free file descriptor instead of failing
   Mutex pin_mutex_;
   FileKey pin_key_ GUARDED_BY(pin_mutex_);
   std::shared_ptr<disk::File> pin_ GUARDED_BY(pin_mutex_);
@@ -114,23 +116,23 @@ struct SealedFile {
   std::uint32_t id = 0;
   std::uint64_t bytes = 0;
   std::uint64_t first_seq = 0;
-  std::uint64_t highest_seq = 0;  // upper bound on the seqs in the file
-  std::uint32_t generation = 0;   // changes with every rewrite or truncation
+  std::uint64_t highest_seq = 0;  // upper bound on the entry indexes in the file
+  std::uint32_t generation = 0;   // version of the file; changes when it is rewritten or truncated
 };
-using SealedFiles = std::vector<SealedFile>;  // ascending ids
+using SealedFiles = std::vector<SealedFile>;  // by ascending file id
 
 // The state of a log after recovery.
 struct LogState {
   SealedFiles sealed;
   SealedDirectories directories;
-  std::vector<std::uint32_t> unlisted;  // sealed files that the last checkpoint does not list
+  std::vector<std::uint32_t> unlisted;  // ids of sealed files that the last checkpoint does not list
   struct Active {
-    std::uint32_t id = 0;           // 0: no file yet
-    std::uint64_t length = 0;       // header and records, without preallocated zeros
+    std::uint32_t id = 0;           // id of the log's active file; 0 = no file yet
+    std::uint64_t length = 0;       // bytes of the file's header and records, without preallocated zeros
     std::uint64_t first_seq = 0;    // the entry index that the file was opened for
-    std::uint64_t highest_seq = 0;  // upper bound on the seqs in the log
-    std::int64_t opened_us = 0;     // time of the entry that opened the file; 0 if recovered empty
-    std::int64_t oldest_us = 0;     // timestamp of its oldest message; 0 = none
+    std::uint64_t highest_seq = 0;  // upper bound on the entry indexes in the log
+    std::int64_t opened_us = 0;     // time of the entry that started the file; 0 if recovery found it empty
+    std::int64_t oldest_us = 0;     // timestamp of the file's oldest message; 0 = none
     ActiveIndex index = {};
     SeqPoints points = {};
     FileVersion version = FileVersion::v2;
@@ -147,16 +149,17 @@ struct LogState {
 struct RecordRun {
   FileKey file;
   std::vector<IndexRecord> records;  // empty if nothing matched
-  // For a sealed file, lets find_next() continue without a search, even if the cache evicts the index.
+  // The index of the sealed file that was searched. Holding it lets find_next() continue without a new
+  // search, even if the cache evicts the index.
   std::shared_ptr<const SealedIndex> index;
   std::size_t next = 0;
 };
 
-// Describes a completed write to publish().
+// The argument of publish(): describes a completed write that is to become visible to readers.
 struct Written {
-  std::span<const IndexRecord> index;  // the message records, with positions relative to the write
+  std::span<const IndexRecord> index;  // the message records written, with positions relative to the write
   std::uint64_t last_seq = 0;          // index of the last entry in the write
-  std::int64_t now_us = 0;             // time of the group's first entry
+  std::int64_t now_us = 0;             // time of the first entry of the group commit
 };
 
 // A snapshot of the active file, for reclamation.
@@ -165,10 +168,12 @@ struct ActiveFile {
   std::uint64_t bytes = 0;
   bool empty = true;
   std::uint64_t first_seq = 0, highest_seq = 0;
-  std::int64_t since_us = 0;  // the time from which its age is measured
+  std::int64_t since_us = 0;  // the time from which the file's age is measured, for sealing by age
   bool unsynced = false;
 };
 
+// One log: a series of sealed files followed by the active file.
+//
 // Threading: the writer holds log_lock() while it writes. Reclamation only try-locks it, and never holds it
 // while it copies a file. Syncer methods must not run concurrently with each other; reader methods are
 // thread-safe. mutex_ is taken after log_lock() and is never held across I/O.
@@ -183,36 +188,37 @@ class Log {
   LogLock& log_lock() THREAD_SAFETY(lock_returned(log_lock_)) { return log_lock_; }
 
   // --- Writer ---
-  // Durably creates the directory and the first file. Errors: full, busy, unavailable.
+  // Durably creates the log's directory and its first file. Errors: full, busy, unavailable.
   Status create(std::uint64_t first_seq, std::int64_t now_us) REQUIRES(log_lock_);
   bool must_roll() const REQUIRES(log_lock_);
-  // Seals the active file and starts the next. Its entries must be synced in every log they touch. Errors:
-  // full or busy (the active file remains usable), unavailable.
+  // Seals the active file and starts the next. The entries in the active file must already be synced in every
+  // log that they touch. Errors: full or busy (the active file remains usable), unavailable.
   Status roll(std::uint64_t first_seq, std::int64_t now_us) REQUIRES(log_lock_);
   // Creates the next file once the active one is half full. If that fails, roll() creates it.
   void precreate() REQUIRES(log_lock_);
-  // Whether the manifest or the checkpoint is known to list the active file. write() requires it, so that
-  // recovery notices if the file is lost.
+  // Whether the active file is known to be listed in the checkpoint or in the manifest (the list of files
+  // newer than the checkpoint). write() requires that, so that recovery notices if the file is lost.
   bool is_tracked() const REQUIRES(log_lock_) { return tracked_id_ == active().id; }
   void set_tracked(bool tracked) REQUIRES(log_lock_) { tracked_id_ = tracked ? active().id : 0; }
   // Opens the active file for write(). Errors: busy, unavailable.
   Status open_to_write() REQUIRES(log_lock_);
   // Appends `bytes` and preallocates zeros if needed. Readers do not see the write before publish().
   Status write(BytesView bytes) REQUIRES(log_lock_);
-  // Syncs the last write ahead of publish() and releases the file handle.
+  // Syncs the last write at once, before publish() makes it visible, and releases the file handle.
   Status sync_written() REQUIRES(log_lock_);
-  // Makes the last write visible.
+  // Makes the last write visible to readers.
   void publish(const Written& written) REQUIRES(log_lock_);
-  // Durably undoes an unpublished write.
+  // Durably removes the last write, which publish() must not have made visible yet.
   Status roll_back() REQUIRES(log_lock_);
-  // Truncates the preallocated zeros. All writes must be synced.
+  // Truncates the zeros that were preallocated at the end of the active file. All writes must be synced.
   Status trim() REQUIRES(log_lock_);
-  // Durably removes the records from seq `first` on, oldest file first. Keeps every file, even if it becomes
-  // empty. All writes must be synced. Errors: full or out of descriptors (call it again), corrupt,
+  // Durably removes the records from entry index `first` on, oldest file first. Keeps every file, even if it
+  // becomes empty. All writes must be synced. Errors: full or out of descriptors (call it again), corrupt,
   // unavailable.
   Status truncate(std::uint64_t first) REQUIRES(log_lock_);
 
   // --- Syncer ---
+  // Whether the log has a write that is visible to readers and still awaits sync().
   bool has_unsynced() const { return unsynced_.load(std::memory_order_acquire); }
   Status sync();
 
@@ -220,13 +226,15 @@ class Log {
   // Returns the first records that match `query`: at most `records_max`, all from one file. Errors: corrupt,
   // unavailable (an index could not be loaded or rebuilt).
   Result<RecordRun> find(const IndexQuery& query, std::size_t records_max);
-  // Like find(), but continues after `last`, the previous result for the same partition.
+  // Returns the next records that match `query`, continuing after `last`, the previous result of find() or
+  // find_next() for the same partition.
   Result<RecordRun> find_next(const RecordRun& last, const IndexQuery& query, std::size_t records_max);
-  // Returns the first file that may hold a record with a seq of `seq` or above, ignoring everything before
-  // byte `position` of file `file_id`. The result can be the active file, with its current length.
+  // Returns the first file that may hold a record with an entry index of `seq` or above, ignoring everything
+  // before byte `position` of file `file_id`. The result can be the active file, with its current length.
   std::optional<SealedFile> file_from(std::uint64_t seq, std::uint32_t file_id, std::uint64_t position) const;
-  // Returns the position of the first record in `file` with a seq of `seq` or above, or the file's length.
-  // Scans the whole file once if its SeqPoints are not in memory. Errors: corrupt, busy, unavailable.
+  // Returns the byte position of the first record in `file` with an entry index of `seq` or above, or the
+  // file's length. Scans the whole file once if its map of positions (SeqPoints) is not cached. Errors:
+  // corrupt, busy, unavailable.
   Result<std::uint64_t> seek(const SealedFile& file, std::uint64_t seq);
   std::uint64_t bytes_on_disk() const;
   // Returns the sealed files and the active one, with its current length.
@@ -235,40 +243,45 @@ class Log {
   std::optional<std::pair<SealedFile, bool>> file(std::uint32_t file_id) const;
   // Returns false if `file` has been removed or replaced.
   bool has(const FileKey& file) const;
-  // Increases whenever a file is replaced, truncated or removed. A failed read must be retried if this
-  // changed during the read, and indicates damage only if it did not.
+  // Returns a counter that increases whenever a file of the log is replaced, truncated or removed. A failed
+  // read must be retried if the counter changed during the read, and indicates damage only if it did not.
   std::uint64_t swaps() const { return swaps_.load(std::memory_order_acquire); }
 
   // --- Checkpoints ---
-  // Returns the ascending file ids to record in a checkpoint, which exclude obsolete files.
+  // Returns the ascending file ids to record in a checkpoint, without the files that are waiting to be
+  // unlinked.
   std::vector<std::uint32_t> listed_files() const;
 
   // --- Reclamation ---
+  // Returns a snapshot of the size, age and sync state of the active file.
   ActiveFile active_file() const;
-  // Makes the writer seal file `file_id` before the next group that touches this log, unless the file has
-  // been sealed by then. Thread-safe.
+  // Makes the writer seal file `file_id` before its next write to this log, unless the file has been sealed
+  // by then. Thread-safe.
   void request_roll(std::uint32_t file_id) { roll_requested_ = file_id; }
   std::shared_ptr<const SealedFiles> sealed_files() const;
   FileKey key_of(const SealedFile& file) const { return {id_, file.id, file.generation}; }
   FileKey active_key() const REQUIRES(log_lock_) { return first_key(active().id); }
   Result<std::shared_ptr<const SealedIndex>> load_index(const SealedFile& file);
   std::shared_ptr<const SealedDirectories> directories() const;
-  // Replaces the directories in `old` with `built`, which may be null.
+  // Replaces the directory files (indexes over many log files) in `old` with `built`, which may be null.
   void replace_directories(const SealedDirectories& old, std::shared_ptr<const SealedDirectory> built);
-  // Obsolete files await their unlink. New checkpoints omit them; readers see them until hide_files().
+  // Returns the ids of the files that have no live record and are waiting to be unlinked. New checkpoints
+  // omit them; readers see them until hide_files().
   std::vector<std::uint32_t> obsolete_files() const;
   void mark_obsolete(std::uint32_t file_id);
   void unmark_obsolete(std::uint32_t file_id);
-  // Hides the files from readers.
+  // Hides sealed files from readers, before the files are unlinked.
   void hide_files(const std::vector<std::uint32_t>& file_ids) REQUIRES(log_lock_);
-  // Replaces the sealed file with the same id and caches its encoded `index`.
+  // Replaces the sealed file that has the id of `file` with its rewritten copy, and caches the copy's encoded
+  // `index`.
   void replace(const SealedFile& file, Bytes index) REQUIRES(log_lock_);
   // Marks the log for removal once a checkpoint that omits it is durable. The next write cancels the removal.
   void plan_removal() REQUIRES(log_lock_) { removal_planned_ = true; }
   bool removal_planned() const { return removal_planned_.load(std::memory_order_acquire); }
-  // Returns false if no removal was planned.
+  // Cancels a planned removal of this log. Returns false if none was planned.
   bool cancel_removal() REQUIRES(log_lock_) { return removal_planned_.exchange(false); }
-  // Records that the directory was renamed away, so a waiting writer must recreate it.
+  // Records that the log's directory was renamed for deletion, so a writer that waits for the lock must
+  // create a new log.
   void mark_removed() REQUIRES(log_lock_) { removed_ = true; }
   bool removed() const REQUIRES(log_lock_) { return removed_; }
 
@@ -289,7 +302,7 @@ class Log {
   void shorten_sealed(const SealedFile& shorter) REQUIRES(log_lock_);
   void shorten_active(const SealedFile& shorter) REQUIRES(log_lock_);
 
-  // Returns the key of a file that has not been rewritten.
+  // Returns the cache key of a file of this log that has never been rewritten.
   FileKey first_key(std::uint32_t file_id) const { return {id_, file_id, first_generation_}; }
 
   class Search;
@@ -300,9 +313,11 @@ class Log {
 
   LogLock log_lock_;
   std::shared_ptr<disk::File> writing_ GUARDED_BY(log_lock_);
-  std::uint64_t written_bytes_ GUARDED_BY(log_lock_) = 0;       // size of the unpublished write
-  std::optional<std::uint32_t> next_id_ GUARDED_BY(log_lock_);  // the precreated next file
-  std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;          // see is_tracked()
+  std::uint64_t written_bytes_ GUARDED_BY(log_lock_) = 0;  // size of the last write, until readers can see it
+  // Id of the next file, if it was created early.
+  std::optional<std::uint32_t> next_id_ GUARDED_BY(log_lock_);
+  // The id of the active file, once the manifest or a checkpoint is known to list it.
+  std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;
   bool removed_ GUARDED_BY(log_lock_) = false;
 
   std::atomic<bool> removal_planned_{false};
@@ -318,8 +333,8 @@ class Log {
   LogState::Active active_ GUARDED_BY(mutex_);
   struct Sync {
     std::shared_ptr<disk::File> file;  // null if there is nothing to sync
-    std::uint64_t bytes = 0;           // written since the last sync
-    std::uint64_t average_bytes = 0;   // moving average per sync
+    std::uint64_t bytes = 0;           // bytes written since the last sync
+    std::uint64_t average_bytes = 0;   // moving average of the bytes written per sync
     std::uint64_t count = 0;           // syncs so far
   } sync_ GUARDED_BY(mutex_);
 };

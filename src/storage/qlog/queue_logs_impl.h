@@ -19,8 +19,8 @@
 namespace queen::qlog::detail {
 
 // Lock order: truncation_mutex_, LogLocks, sync_mutex_, logs_mutex_, Log::mutex_, changed_mutex_. Only the
-// first three are held across I/O. The writer holds the LogLock of every log in its group; other threads
-// try-lock one at a time.
+// first three are held across I/O. The writer holds the LogLock of every log that a group commit writes to;
+// other threads try-lock one at a time.
 class QueueLogsImpl final : public QueueLogs {
  public:
   struct Recovered {
@@ -34,7 +34,7 @@ class QueueLogsImpl final : public QueueLogs {
     AppendsOf appends_of;
   };
 
-  // `recovered.logs` use `shared`.
+  // The logs in `recovered.logs` must have been constructed with `*shared`.
   QueueLogsImpl(std::unique_ptr<SharedState> shared, ParallelRunner& runner, Recovered recovered);
 
   const RecoveryReport& recovery() const override { return report_; }
@@ -68,6 +68,7 @@ class QueueLogsImpl final : public QueueLogs {
   Status close() override;
 
   // --- Reclamation ---
+  // Returns the caches, options and disk that all logs share.
   SharedState& shared() { return *shared_; }
   Manifest& manifest() { return manifest_; }
   std::vector<LogId> log_ids() const;  // ascending
@@ -90,12 +91,12 @@ class QueueLogsImpl final : public QueueLogs {
   }
 
  private:
-  // The part of a group that goes to one log. The buffers are reused by the next group.
+  // The records that one group commit writes to one log. The buffers are reused by the next group commit.
   struct LogBatch {
     std::shared_ptr<Log> log;
-    std::unique_lock<LogLock> log_lock;  // held while the group is written
+    std::unique_lock<LogLock> log_lock;  // held while this log's records are encoded and written
     Bytes bytes;
-    std::vector<IndexRecord> index;  // positions from the start of `bytes`
+    std::vector<IndexRecord> index;  // the message records in `bytes`, with positions from its start
     std::uint64_t last_seq = 0;
     Status written;
 
@@ -107,7 +108,7 @@ class QueueLogsImpl final : public QueueLogs {
     }
   };
 
-  // Finds or creates the log and locks it.
+  // Finds or creates `log`, and stores it in `batch` with its lock held.
   Status lock_log(LogBatch& batch, LogId log, const EntryToWrite& first);
   Status check_group(std::span<const EntryToWrite> group) const;
   Status prepare_logs(std::span<const EntryToWrite> group);
@@ -132,22 +133,23 @@ class QueueLogsImpl final : public QueueLogs {
   Manifest manifest_{*shared_};
   const RecoveryReport report_;
   const Layout layout_;
-  const std::uint64_t durable_index_;  // of the checkpoint with which the logs were opened
+  const std::uint64_t durable_index_;  // last entry of the checkpoint with which the logs were opened
   const AppendsOf appends_of_;
 
   mutable SharedMutex logs_mutex_;
   std::unordered_map<LogId, std::shared_ptr<Log>> logs_ GUARDED_BY(logs_mutex_);
 
-  std::atomic<std::uint64_t> last_index_;    // last entry written; updated only by the writer
-  std::atomic<std::uint64_t> synced_index_;  // everything up to it is synced in all of its logs
+  std::atomic<std::uint64_t> last_index_;    // index of the last entry written; updated only by the writer
+  std::atomic<std::uint64_t> synced_index_;  // every entry up to this index is synced in all of its logs
 
   mutable Mutex changed_mutex_;
   std::set<LogId> changed_files_ GUARDED_BY(changed_mutex_);
 
-  // Used only by the writer thread.
+  // The write buffers, one per log of a group commit. They and the next three members are used only by the
+  // writer thread.
   std::vector<LogBatch> batches_;
   std::size_t batches_used_ = 0;
-  std::vector<LogId> group_logs_;  // ascending; the log of each used batch
+  std::vector<LogId> group_logs_;  // the logs of the current group commit, ascending; parallel to `batches_`
   std::optional<EntryIndex> unfinished_truncation_;
 
   SharedMutex truncation_mutex_;

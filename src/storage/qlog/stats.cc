@@ -22,7 +22,7 @@ LogStats QueueLogsImpl::stats() const {
     const auto built = log->directories();
     stats.directories += built->size();
     const auto sealed = log->sealed_files();
-    stats.files += sealed->size() + 1;  // plus the active file
+    stats.files += sealed->size() + 1;  // the sealed files plus the active file
     stats.bytes += log->bytes_on_disk();
     for (const SealedFile& file : *sealed)
       if (std::ranges::none_of(*built, [&](const auto& one) { return one->covers(file.id); }))

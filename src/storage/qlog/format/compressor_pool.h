@@ -9,7 +9,7 @@
 
 namespace queen::qlog {
 
-// Grows to the peak number of concurrent calls. Thread-safe.
+// A pool of reusable zstd compressors, which grows to the peak number of concurrent calls. Thread-safe.
 class CompressorPool {
  public:
   // Each call borrows an idle PayloadCompressor and runs its method of the same name.

@@ -7,12 +7,13 @@
 namespace queen::qlog::detail {
 namespace {
 
-constexpr std::size_t kSeqAt = 12;  // position in a record
+constexpr std::size_t kSeqAt = 12;  // byte position of the entry index (`seq`) within a record
 // An index has 48 bytes for each record of at least 49 bytes, so the size of the record file, plus this
 // margin, bounds the size of a valid index.
 constexpr std::uint64_t kIndexBytesSpare = 4096;
 
-// Checks only the fixed-size header, which is cheap enough to do at every byte position.
+// Returns whether a record could start at `fixed`. Checks only the length and the entry index in its header,
+// which is cheap enough to do at every byte position.
 bool may_be_record(const char* fixed, std::uint64_t remaining, std::uint64_t seq_max) {
   const auto length = load_le<std::uint32_t>(fixed);
   if (length < kRecordLengthMin || length > kRecordBytesMax || length > remaining - sizeof length)
@@ -58,7 +59,8 @@ Result<ScanResult> FileScanner::next() {
   if (!bytes) return std::move(bytes).error();
   if (bytes->size() == sizeof(std::uint32_t)) {
     const auto length = load_le<std::uint32_t>(bytes->data());
-    // scan_record rejects an implausible length from the length word alone.
+    // Read the whole record only if its length is plausible. scan_record() rejects any other from the length
+    // field alone.
     const bool plausible = length >= kRecordLengthMin && length <= kRecordBytesMax;
     if (plausible && length > size_ - position_ - sizeof length)
       return ScanResult{.outcome = Scan::torn, .record = {}, .bytes = 0};
@@ -131,8 +133,8 @@ Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t 
   if (!data_after) return data_after.error();
   if (*data_after) return false;
 
-  // If the record becomes valid with a length that ends where another record begins, then only its length
-  // word was damaged, and real records follow it.
+  // Check whether only the length field was damaged: if the record's checksum matches once the record is
+  // taken to end where the next valid record begins, then real records follow it.
   const auto inside = find_valid_record(file, size, position + kRecordFixedBytes, kAnySeq);
   if (!inside) return inside.error();
   if (!*inside) return true;

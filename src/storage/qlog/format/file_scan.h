@@ -13,7 +13,8 @@ namespace queen::qlog::detail {
 
 inline constexpr std::uint64_t kChunkBytes = 1ULL << 20;
 
-// Buffers one chunk, or one record if that is larger. Never allocates more than the file size.
+// Reads the records of a log file in order. Buffers one chunk, or one record if that is larger, and never
+// allocates more than the file size.
 class FileScanner {
  public:
   // `file` must outlive the scanner; `size` is its size on disk.
@@ -48,19 +49,20 @@ Result<std::optional<std::uint64_t>> first_non_zero(disk::File& file, std::uint6
 // Returns the position after the last non-zero byte at or after `from`, or `from` if there is none.
 Result<std::uint64_t> end_of_non_zero(disk::File& file, std::uint64_t size, std::uint64_t from);
 
-// Errors: those of decode_file_header(), unavailable.
+// Reads and decodes the header of a log file. Errors: those of decode_file_header(), unavailable.
 Result<FileHeader> read_file_header(disk::File& file);
 
-// Larger than any real seq, but small enough to reject most random bytes without computing a checksum.
+// An upper limit for the entry index (`seq`) when searching damaged bytes for a record. It is larger than any
+// real index, but small enough to reject most random bytes without computing a checksum.
 inline constexpr std::uint64_t kAnySeq = 1ULL << 40;
 
 struct ValidRecord {
   std::uint64_t position = 0;
   std::uint64_t seq = 0;
 };
-// Searches byte by byte from `from` for the first valid record whose seq is in [1, seq_max]. The result may
-// really be bytes inside a message's payload that look like a record. A non-zero `marker` rules that out:
-// only a record whose stamp has that marker is accepted.
+// Searches byte by byte from `from` for the first valid record whose entry index is in [1, seq_max]. The
+// result may really be bytes inside a message's payload that look like a record. A non-zero `marker` rules
+// that out: only a record that ends with that secret value is accepted.
 Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint64_t size, std::uint64_t from,
                                                      std::uint64_t seq_max, std::uint64_t marker = 0);
 
@@ -70,17 +72,17 @@ Result<std::optional<ValidRecord>> find_valid_record(disk::File& file, std::uint
 Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t position);
 
 // Visits the valid records from `from` on until `record` returns false, and passes the start and the end of
-// each range without a valid record to `unreadable`. Such a range ends at the next record that
-// find_valid_record() accepts with `marker`. Zeros at the end of the file are reported as a range too.
+// each range without a valid record to `unreadable`. Such a range ends at the next valid record, which must
+// end with the secret `marker` unless that is 0. Zeros at the end of the file are reported as a range too.
 // Errors: unavailable.
 Status salvage_records(disk::File& file, std::uint64_t size, std::uint64_t from,
                        const std::function<bool(std::uint64_t position, const ScanResult&)>& record,
                        const std::function<void(std::uint64_t begin, std::uint64_t end)>& unreadable,
                        std::uint64_t marker = 0);
 
-// Returns the Stamp::marker of the file's last valid record, or 0. A search behind damage normally uses the
-// marker of the record before the damage, and uses this one if the file begins with the damage. Reads the
-// whole file. Errors: unavailable.
+// Returns the marker (the cluster's secret, which tells real records from payload bytes) of the file's last
+// valid record, or 0. A search for records after damaged bytes uses it if no intact record precedes the
+// damage. Reads the whole file. Errors: unavailable.
 Result<std::uint64_t> last_marker(disk::File& file, std::uint64_t size);
 
 IndexRecord index_record_of(const Record& record, std::uint64_t position, std::size_t bytes);

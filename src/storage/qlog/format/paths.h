@@ -24,19 +24,19 @@ std::string directory_path(const std::string& root, LogId log, std::uint32_t fir
 std::string manifest_directory(const std::string& root);                               // <root>/manifest
 std::string manifest_path(const std::string& root, LogId log, std::uint32_t file_id);  // …/q<id>-r00000001
 
-// Parses `q<decimal>`. Rejects leading zeros.
+// Parses the name of a log's directory, `q<decimal id>`. Rejects leading zeros.
 std::optional<LogId> parse_log_directory(std::string_view name);
 // Parses `r<id><suffix>`, where the id is non-zero and zero-padded to eight digits.
 std::optional<std::uint32_t> parse_file_name(std::string_view name, std::string_view suffix);
-// Parses `q<decimal>-r<id>`.
+// Parses `q<log id>-r<file id>`, the name under which the manifest lists a log file.
 std::optional<std::pair<LogId, std::uint32_t>> parse_manifest_name(std::string_view name);
 
 // Parses `dirx-<first>-<last>.qdx` into its two file ids.
 std::optional<std::pair<std::uint32_t, std::uint32_t>> parse_directory_name(std::string_view name);
 
-// A cut holds the bytes that one recovery has removed. Its directory, such as <cuts>/000001, has a file
-// q<id>-r00000001-<position>.bin for each record file that was cut, and may have base.bin, a stub of the last
-// entry that was kept.
+// Returns the directory, such as <cuts>/000001, that keeps a copy of the bytes that one recovery truncated
+// from the logs. It has a file q<id>-r00000001-<position>.bin for each truncated file, and may have base.bin,
+// which holds the index and term of the last entry that was kept.
 std::string cut_directory(const std::string& cuts, std::uint64_t number);
 inline constexpr std::string_view kCutBaseName = "base.bin";
 struct CutName {
@@ -47,7 +47,7 @@ struct CutName {
 std::string cut_name(const CutName& name);
 std::optional<CutName> parse_cut_name(std::string_view name);
 
-// These return ascending ids. Errors: not_found, unavailable.
+// The list_*() functions return the ids found in a directory, ascending. Errors: not_found, unavailable.
 Result<std::vector<std::uint64_t>> list_cuts(disk::Disk& disk, const std::string& cuts);
 Result<std::vector<LogId>> list_logs(disk::Disk& disk, const std::string& root);
 Result<std::vector<std::uint32_t>> list_record_files(disk::Disk& disk, const std::string& root, LogId log);

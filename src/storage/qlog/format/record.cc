@@ -18,7 +18,7 @@ constexpr std::uint8_t kCompressedBit = 0x80, kBatchBit = 0x40, kStampedBit = 0x
 static_assert(kRecordFixedBytes == kRecordLengthMin + sizeof(std::uint32_t));
 static_assert(kStubBytes == kRecordFixedBytes + kStubBodyBytes);
 
-// Returns whether the kind is known and the other fields are valid for it.
+// Returns whether `kind_byte` names a known kind of record, and the record's fields are valid for that kind.
 bool valid_for_kind(std::uint8_t kind_byte, const Record& record) {
   switch (kind_byte & ~kCompressedBit) {
     case static_cast<std::uint8_t>(RecordKind::message):

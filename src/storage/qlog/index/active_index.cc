@@ -10,15 +10,15 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Chunk sizes double up to kLastChunk. A small index thus wastes at most half of its memory, and a large one
-// at most one chunk.
+// The index stores its records in chunks whose sizes double from kFirstChunk to kLastChunk. A small index
+// thus wastes at most half of its memory, and a large one at most one chunk.
 constexpr std::size_t kFirstChunk = 8;
 constexpr std::size_t kDoublings = 7;
 constexpr std::size_t kLastChunk = kFirstChunk << kDoublings;
 constexpr std::size_t kInDoubling = kLastChunk - kFirstChunk;
 
 constexpr std::size_t kFirstTable = 8;
-// Prefetch distance of the loops that visit the nodes in random order.
+// How many elements ahead to prefetch in the loops that visit the index's records in random memory order.
 constexpr std::size_t kPrefetch = 16;
 
 struct ChunkSlot {
@@ -35,7 +35,7 @@ std::size_t chunk_records(std::size_t chunk) {
   return kFirstChunk << std::min(chunk, kDoublings);
 }
 
-// Pids are sequential; multiplicative hashing keeps them from clustering.
+// Partition ids are sequential; multiplicative hashing keeps them from clustering in the hash table.
 std::size_t hash_of(std::uint64_t pid) {
   const std::uint64_t mixed = pid * 0x9E37'79B9'7F4A'7C15ULL;
   return mixed ^ mixed >> 32;
@@ -114,7 +114,8 @@ void ActiveIndex::link(std::uint32_t number) const {
     const Node& previous = at(node.previous);
     const Node& far = at(previous.jump);
     node.depth = previous.depth + 1;
-    // Two consecutive jumps of equal length merge into one.
+    // The skew-binary rule for skip pointers: if the predecessor's jump and the jump after it cover equally
+    // many records, the new record jumps over both. Otherwise it jumps only to its predecessor.
     const bool joins = previous.depth - far.depth == far.depth - at(far.jump).depth;
     node.jump = joins ? far.jump : node.previous;
   }
@@ -144,7 +145,8 @@ IndexResult ActiveIndex::find(const IndexQuery& query, std::size_t records_max) 
   result.conclusive = true;
   if (!satisfies(last)) return result;
 
-  // Walk back to the oldest record that satisfies the query, by the long jump where it does not overshoot.
+  // Walk back to the partition's oldest record that satisfies the query, following a record's skip pointer
+  // (`jump`) whenever its target still satisfies the query.
   const Node* first = &last;
   while (first->depth > 0) {
     if (const Node& far = at(first->jump); satisfies(far)) {
@@ -172,9 +174,9 @@ ActiveIndex ActiveIndex::before(std::uint64_t end) const {
 }
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
-  // All writes wait for this sort, so the pids are copied out of the nodes: comparing through pointers would
-  // miss the CPU cache. The records of a partition were added in order, so a stable radix sort by pid is
-  // enough.
+  // Sort the records by partition id. All writes wait for this sort, so the ids are copied out of the nodes:
+  // comparing through pointers would miss the CPU cache. The records of a partition were added in offset
+  // order, so a stable radix sort by id is enough.
   using Key = std::pair<std::uint64_t, const Node*>;
   std::vector<Key> order, sorted(size_);
   order.reserve(size_);

@@ -16,7 +16,7 @@ namespace queen::qlog::detail {
 // thread-safe, even if const, because find() changes the links.
 class ActiveIndex {
  public:
-  // Node numbers are 32 bits wide. A file rolls when it reaches this many records.
+  // The writer starts a new log file at this many records, because the index numbers them with 32 bits.
   static constexpr std::size_t kRecordsMax = std::size_t{1} << 31;
 
   // The records of a partition must come in offset order.
@@ -35,8 +35,10 @@ class ActiveIndex {
     std::uint64_t pid, base_offset, position;
     std::int64_t created_at;
     std::uint32_t count, length;
-    std::uint32_t previous, jump;  // node numbers; a partition's first node points to itself
-    std::uint32_t depth;           // number of earlier records of the partition
+    // The numbers of the partition's previous record and of an earlier one to skip to. A partition's first
+    // record points to itself.
+    std::uint32_t previous, jump;
+    std::uint32_t depth;  // number of earlier records of the partition
     std::uint64_t end() const { return base_offset + count; }
   };
   static_assert(sizeof(Node) == 56);
@@ -44,7 +46,7 @@ class ActiveIndex {
   static IndexRecord record_of(const Node& node);
   Node& at(std::size_t location) const;
   Node& push();
-  // Returns the table slot of `pid`, or the free slot where it would be inserted.
+  // Returns the hash table slot of partition `pid`, or the free slot where it would be inserted.
   std::size_t slot_of(std::uint64_t pid) const;
   void grow_table() const;
   void link(std::uint32_t number) const;
@@ -52,11 +54,11 @@ class ActiveIndex {
 
   std::vector<std::unique_ptr<Node[]>> chunks_;
   std::size_t size_ = 0;
-  // Open addressing by pid. A slot holds a node number plus 1, or 0 if it is free. The size is a power of
-  // two.
+  // A hash table with open addressing, from a partition id to the partition's newest record. A slot holds the
+  // record's number plus 1, or 0 if it is free. The size is a power of two.
   mutable std::vector<std::uint32_t> table_;
   mutable std::uint32_t pids_ = 0;
-  mutable std::uint32_t linked_ = 0;  // the records before this are in the table
+  mutable std::uint32_t linked_ = 0;  // how many records, in arrival order, have been linked into `table_`
 };
 
 }  // namespace queen::qlog::detail

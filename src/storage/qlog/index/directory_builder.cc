@@ -11,7 +11,8 @@ namespace {
 
 constexpr std::size_t kWriteBytes = 1ULL << 20;
 
-// Returns the next row of one index or one existing directory, in ascending order.
+// Yields the rows for a new directory file (each a partition's offset range in one log file) in ascending
+// order, from one file's index or from one existing directory file.
 using RowSource = std::function<std::optional<DirectoryRow>()>;
 
 RowSource rows_of_index(const std::shared_ptr<const SealedIndex>& index, std::uint32_t file_id) {
@@ -40,7 +41,8 @@ bool contains_file(const SealedFiles& files, std::uint32_t id) {
   return std::ranges::binary_search(files, id, {}, &SealedFile::id);
 }
 
-// Returns the rows of `directory` whose files still exist. The arguments must outlive the result.
+// Returns the rows of a directory file (an index over many log files), except those of log files that no
+// longer exist. The arguments must outlive the result.
 RowSource rows_of_directory(const SealedDirectory& directory, const SealedFiles& existing) {
   return [&directory, &existing, at = std::uint64_t{0}]() mutable -> std::optional<DirectoryRow> {
     while (at < directory.rows()) {
@@ -52,7 +54,7 @@ RowSource rows_of_directory(const SealedDirectory& directory, const SealedFiles&
   };
 }
 
-// A k-way merge of row sources.
+// Merges several sorted streams of index rows into one, by (partition id, first offset).
 class MergedRows {
  public:
   void add(RowSource rows) {
@@ -82,7 +84,8 @@ class MergedRows {
   std::priority_queue<Head, std::vector<Head>, std::greater<>> heads_;
 };
 
-// Streams the rows to the file, because a directory may be too large to build in memory.
+// Writes `rows` to `file` from byte `at` and returns their count. They are streamed, because an index over
+// many log files may be too large to build in memory.
 Result<std::uint64_t> write_rows(disk::File& file, std::uint64_t at, MergedRows& rows,
                                  const std::function<bool()>& should_continue) {
   Bytes buffer;
@@ -105,7 +108,8 @@ Result<std::uint64_t> write_rows(disk::File& file, std::uint64_t at, MergedRows&
   return count;
 }
 
-// The file is not synced: like an index, it is rebuilt if a crash loses it.
+// Writes a directory file (an index over many log files). It is not synced, because it is rebuilt if a crash
+// loses it.
 Status write_directory_file(SharedState& shared, const std::string& path, DirectoryHeader& header,
                             MergedRows& rows, const std::function<bool()>& should_continue) {
   const auto file = shared.open(path, disk::Open::create);
@@ -139,7 +143,8 @@ void DirectoryBuilder::pass() {
   }
 }
 
-// Returns true if a build was attempted.
+// Builds a directory file (an index over many log files) if enough sealed files of `log` lack one. Returns
+// true if a build was attempted.
 bool DirectoryBuilder::maybe_build(Log& log) {
   drop_stale(log);
 
@@ -151,15 +156,17 @@ bool DirectoryBuilder::maybe_build(Log& log) {
   next.swaps = swaps;
 
   auto done = build(log, next);
-  // A build that failed because a file was concurrently changed or removed is retried later.
+  // Do not give up on the log if the build failed because one of its files was changed or removed meanwhile.
+  // A later call retries.
   if (done || !should_continue_() || log.swaps() != swaps) return true;
   failed_.insert(log.id());
   logs_.shared().log.warn("directory_build_failed", {{"log", log.id().value}, {"error", done.error().what}});
   return true;
 }
 
-// Picks the first long enough run of files that no directory covers, and merges in adjacent older directories
-// less than twice its size. This keeps the number of directories logarithmic in the number of files.
+// Chooses the inputs of a new directory file (an index over many log files): the first long enough series of
+// sealed files that lack one, and the adjacent older directory files that cover fewer than twice as many
+// files. This keeps the number of directory files logarithmic in the number of log files.
 DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed, const SealedDirectories& directories,
                                               const Bounds& bounds) {
   Plan plan;
@@ -192,7 +199,8 @@ DirectoryBuilder::Plan DirectoryBuilder::plan(const SealedFiles& sealed, const S
   return plan;
 }
 
-// Removes directories in which more than half of the files no longer exist.
+// Removes each directory file (an index over many log files) if more than half of the files that it covers no
+// longer exist.
 void DirectoryBuilder::drop_stale(Log& log) {
   const auto sealed = log.sealed_files();
   SealedDirectories stale;
@@ -232,8 +240,9 @@ Status DirectoryBuilder::build(Log& log, const Plan& plan) {
   return done;
 }
 
-// Gives the new directory file its final name, unless the log has changed since the plan was made. Offsets
-// are reused after a truncation, so rows from before it would send reads to the wrong file.
+// Gives the new directory file (an index over many log files) its final name, unless the log's files have
+// changed since `plan` was made. Offsets are reused after a truncation, so an index built before one would
+// send reads to the wrong file.
 Status DirectoryBuilder::publish(Log& log, const Plan& plan, const DirectoryHeader& header) {
   SharedState& shared = logs_.shared();
   const SharedLock no_truncation(logs_.truncation_mutex());

@@ -11,20 +11,21 @@ namespace queen::qlog::detail {
 
 class DirectoryBuilder {
  public:
-  // A pass ends early when `should_continue` returns false.
+  // pass() stops early when `should_continue` returns false.
   DirectoryBuilder(QueueLogsImpl& logs, std::function<bool()> should_continue)
       : logs_(logs), should_continue_(std::move(should_continue)) {}
 
-  // Builds at most one directory, resuming at the log where the last pass stopped. Failures are only logged,
-  // because a missing directory just makes lookups slower.
+  // Builds at most one directory file (an index over many log files), resuming at the log where the previous
+  // call stopped. Failures are only logged, because a missing directory file just makes lookups slower.
   void pass();
 
  private:
-  // The inputs of one new directory.
+  // The inputs of one new directory file (an index over many log files).
   struct Plan {
-    SealedFiles files;         // not yet covered by a directory
-    SealedDirectories merged;  // older directories that it replaces
-    std::uint64_t swaps = 0;   // Log::swaps() before the files were chosen
+    SealedFiles files;         // the sealed files to index, which no directory file covers yet
+    SealedDirectories merged;  // existing multi-file indexes that are merged into the new one
+    // The log's count of file changes before `files` was chosen, to detect later ones.
+    std::uint64_t swaps = 0;
   };
 
   bool maybe_build(Log& log);
@@ -39,7 +40,7 @@ class DirectoryBuilder {
   std::function<bool()> should_continue_;
   std::vector<LogId> round_;
   std::size_t at_ = 0;
-  std::set<LogId> failed_;  // not retried until the process restarts
+  std::set<LogId> failed_;  // logs whose index build failed; not retried until the process restarts
 };
 
 }  // namespace queen::qlog::detail

@@ -9,10 +9,12 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Indexes of up to one page are kept on the heap: a mapping uses as much memory, and mappings are limited.
+// Indexes of up to one page are kept on the heap: mapping one would use as much memory, and the number of
+// mappings per process is limited.
 constexpr std::uint64_t kInMemoryIndexBytesMax = 4096;
 constexpr std::uint64_t kInMemoryTotalBytesMax = 64ULL << 20;
-// Percentages of vm.max_map_count. The cache leaves the rest for the heap and thread stacks.
+// Percentages of vm.max_map_count, the kernel's limit on memory mappings. The index cache leaves the rest for
+// the heap and thread stacks.
 constexpr std::uint64_t kMapsPct = 80;
 constexpr std::uint64_t kWarnPct = 70;
 
@@ -108,7 +110,8 @@ IndexCache::Loaded IndexCache::insert(const FileKey& key, Loaded index) {
 IndexCache::Loaded IndexCache::map(const FileKey& key, const std::string& path, std::uint64_t file_bytes) {
   auto mapping = disk_.map(path);
   if (!mapping && mapping.error().code == Errc::full) {
-    // Out of mappings: release the cached ones and retry, then fall back to reading the file into memory.
+    // The process is out of memory mappings. Release the cached ones and retry, then fall back to reading the
+    // index into memory.
     mapped_.clear();
     mapping = disk_.map(path);
   }
@@ -166,10 +169,12 @@ Status IndexCache::write(const std::string& path, BytesView bytes) {
 }
 
 void IndexCache::put(const FileKey& key, const std::string& path, std::uint64_t file_bytes, Bytes bytes) {
-  // An earlier roll that failed on a full volume may have cached an outdated index.
+  // An earlier attempt to seal this log file may have cached an index and then failed on a full volume. That
+  // index is outdated.
   erase(key);
   const bool written = static_cast<bool>(write(path, bytes));
-  if (written && bytes.size() > kInMemoryIndexBytesMax) return;  // mapped on first use
+  // A large index that was written is not cached here. It is mapped from disk on first use.
+  if (written && bytes.size() > kInMemoryIndexBytesMax) return;
   put_in_memory(key, file_bytes, std::move(bytes));
 }
 
@@ -196,7 +201,7 @@ IndexMaps IndexCache::maps() const {
   return {.mapped = mapped_.cost() + static_cast<std::uint64_t>(other_maps_.load()), .limit = maps_limit_};
 }
 
-// Warns once per process; stats() reports the current count.
+// Logs a warning, once per process, when the number of mapped index files nears vm.max_map_count.
 void IndexCache::warn_if_near_limit() {
   const IndexMaps now = maps();
   if (now.mapped <= percent(now.limit, kWarnPct) || warned_.exchange(true)) return;

@@ -19,7 +19,8 @@ namespace queen::qlog::detail {
 // Verified on creation. Immutable and thread-safe.
 class SealedIndex {
  public:
-  // Both factories fail with corrupt if the index is invalid or does not match `file_id` and `file_bytes`.
+  // from_bytes() and from_mapping() fail with corrupt if the index is invalid, or does not describe the log
+  // file with this `file_id` and size.
   static Result<std::shared_ptr<const SealedIndex>> from_bytes(Bytes bytes, std::uint32_t file_id,
                                                                std::uint64_t file_bytes);
   static Result<std::shared_ptr<const SealedIndex>> from_mapping(std::unique_ptr<disk::Mapping> mapping,
@@ -29,7 +30,7 @@ class SealedIndex {
   IndexResult find(const IndexQuery& query, std::size_t records_max) const;
   // Returns the records of `pid` starting at index position `from`, to continue a find() without searching.
   std::vector<IndexRecord> from(std::size_t from, std::uint64_t pid, std::size_t records_max) const;
-  // Visits the records at positions [from, to) in (pid, base_offset) order.
+  // Visits the index records at positions [from, to), which are ordered by (partition id, base offset).
   template <class Visit>
   void for_each(std::size_t from, std::size_t to, const Visit& visit) const {
     const View view(*this);
@@ -52,11 +53,12 @@ class SealedIndex {
   }
   std::size_t count() const { return count_; }
   bool mapped() const { return mapping_ != nullptr; }
-  // Releases the resident pages. Call after a full scan, because searches need only a few of them.
+  // Releases the resident pages of a mapped index. Call after a full scan, because searches need only a few
+  // of them.
   void release_pages() const {
     if (mapping_) mapping_->release_pages();
   }
-  // Releases the resident pages if the index has been searched, but not since the previous call.
+  // Releases the resident pages of a mapped index that was searched earlier, but not since the previous call.
   void release_pages_if_idle() const {
     if (searched_.load(std::memory_order_relaxed) == Searched::never) return;
     const bool recently = searched_.exchange(Searched::before) == Searched::recently;
@@ -66,7 +68,7 @@ class SealedIndex {
   }
 
  private:
-  // Provides the bytes, holding a MappedReadGuard if they are mapped.
+  // Gives access to the index's bytes, and holds a MappedReadGuard meanwhile if they are memory-mapped.
   struct View {
     explicit View(const SealedIndex& index) : bytes(index.buffer_) {
       if (!index.mapping_) return;
@@ -95,11 +97,12 @@ class SealedIndex {
 };
 
 struct IndexMaps {
-  std::uint64_t mapped = 0;  // index and directory files mapped now
-  std::uint64_t limit = 0;   // vm.max_map_count
+  std::uint64_t mapped = 0;  // number of index files, of both levels, that are memory-mapped now
+  std::uint64_t limit = 0;   // the kernel's limit on memory mappings, vm.max_map_count
 };
 
-// Thread-safe. rebuild_mutex_ is held across I/O, but only while an index is rebuilt.
+// Caches the indexes of sealed log files. Thread-safe. rebuild_mutex_ is held across I/O, but only while an
+// index is rebuilt.
 class IndexCache {
  public:
   using OpenRecords = std::function<Result<std::shared_ptr<disk::File>>()>;
@@ -120,7 +123,8 @@ class IndexCache {
   // Releases the pages of indexes that were not searched since the previous call.
   void release_idle_pages() const;
 
-  // Adjusts the count of mappings held outside the cache, which are the directory files.
+  // Adds `delta` to the count of memory mappings held outside this cache, which are those of the directory
+  // files (indexes over many log files).
   void count_maps(std::int64_t delta);
   IndexMaps maps() const;
   // Returns the number of indexes that this cache has rebuilt.
@@ -134,19 +138,19 @@ class IndexCache {
   Loaded map(const FileKey& key, const std::string& path, std::uint64_t file_bytes);
   Loaded rebuild(const FileKey& key, const std::string& path, std::uint64_t file_bytes,
                  const OpenRecords& records);
-  Loaded insert(const FileKey& key, Loaded index);  // returns `index` unchanged if it is an error
+  Loaded insert(const FileKey& key, Loaded index);  // caches and returns `index`, unless it is an error
   Status write(const std::string& path, BytesView bytes);
   void warn_if_near_limit();
 
   disk::Disk& disk_;
   Logger& log_;
   const std::uint64_t maps_limit_;
-  LruCache<const SealedIndex> mapped_;     // limited by the number of indexes
-  LruCache<const SealedIndex> in_memory_;  // limited by their bytes
+  LruCache<const SealedIndex> mapped_;     // memory-mapped indexes; the cache limits their number
+  LruCache<const SealedIndex> in_memory_;  // indexes on the heap; the cache limits their total size
   std::atomic<std::int64_t> other_maps_{0};
   std::atomic<bool> warned_{false};
   std::atomic<std::uint64_t> rebuilt_{0};
-  Mutex rebuild_mutex_;  // concurrent rebuilds could share a temporary file name
+  Mutex rebuild_mutex_;  // serialises index rebuilds, which could otherwise share a temporary file name
 };
 
 }  // namespace queen::qlog::detail

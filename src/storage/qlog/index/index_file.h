@@ -22,7 +22,7 @@ inline constexpr std::size_t kIndexRecordBytes = 48;
 struct IndexRecord {
   std::uint64_t pid = 0;
   std::uint64_t base_offset = 0;
-  std::uint64_t end = 0;  // exclusive
+  std::uint64_t end = 0;  // the offset after the record's last message
   std::int64_t created_at = 0;
   std::uint64_t position = 0;  // byte position in the record file
   std::uint32_t count = 0;
@@ -31,8 +31,8 @@ struct IndexRecord {
 };
 BOOST_DESCRIBE_STRUCT(IndexRecord, (), (pid, base_offset, end, created_at, position, count, length))
 
-// Matches the records of `pid` that end above `offset` and were created at or after `since_us`. Both values
-// are monotonic within a partition, which allows binary search.
+// Matches the records of partition `pid` that end above `offset` and were created at or after `since_us`.
+// Offsets and timestamps are monotonic within a partition, which allows binary search.
 struct IndexQuery {
   std::uint64_t pid = 0;
   std::uint64_t offset = 0;
@@ -45,14 +45,14 @@ struct IndexQuery {
 // The result of an IndexQuery in one file.
 struct IndexResult {
   std::vector<IndexRecord> records;  // in offset order
-  bool conclusive = false;           // older files need not be searched
+  bool conclusive = false;           // true if older log files need not be searched for the query
   std::size_t next = 0;              // sealed files only: the index position after the last result
 };
 
 struct IndexFile {
   std::uint64_t file_id = 0;
   std::uint64_t file_bytes = 0;
-  std::vector<IndexRecord> records;  // by (pid, base_offset)
+  std::vector<IndexRecord> records;  // sorted by (partition id, base offset)
 };
 struct IndexHeader {
   std::uint64_t file_id = 0;
@@ -70,11 +70,11 @@ class IndexEncoder {
  private:
   Bytes bytes_ = Bytes(kIndexHeaderBytes, '\0');
 };
-// `index.records` must be sorted.
+// Encodes an index file. `index.records` must be sorted by (partition id, base offset).
 Bytes encode_index_file(const IndexFile& index);
 
-// Checks both checksums, the length, the ordering and that every record lies within the file. Does not
-// allocate. Errors: corrupt.
+// Checks an index file: its two checksums, its length, the order of its records, and that each record lies
+// within the log file. Does not allocate. Errors: corrupt.
 Result<IndexHeader> verify_index_file(BytesView bytes);
 // Returns record `i`. `bytes` must have passed verify_index_file().
 IndexRecord index_record_at(BytesView bytes, std::size_t i);

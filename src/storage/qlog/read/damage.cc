@@ -56,7 +56,8 @@ void DamageReports::record(const FileKey& file, std::uint64_t position, std::str
 
 void DamageReports::gap(LogId log, Pid pid, std::uint64_t from_offset, std::uint64_t next_offset) {
   const std::uint64_t times = ++gaps_;
-  // No file has id 0, so this key rate-limits gap warnings separately from damage reports.
+  // The rate limit is kept per file. No file has id 0, so that id gives the warnings about missing offsets a
+  // limit of their own.
   if (!should_log({log, 0})) return;
   log_.warn(
       "gap_skipped",

@@ -15,19 +15,20 @@
 
 namespace queen::qlog::detail {
 
-// Thread-safe.
+// Counts and logs the damaged records and missing offsets that are found in the logs. Thread-safe.
 class DamageReports {
  public:
-  // Without a clock, each file is logged only once.
+  // If `clock` is null, the damage that reads find is logged only once per file.
   DamageReports(Logger& log, Clock* clock) : log_(log), clock_(clock) {}
 
   // Reports damage found by a read. Logs an error at most every 10 s per file.
   void record(const FileKey& file, std::uint64_t position, std::string_view what);
   // Reports damage found by the scrub. Always logs an error.
   void scrubbed(const FileKey& file, std::uint64_t position, std::string_view what);
-  // Clears the report of a file that passed verification or was removed.
+  // Forgets the damage recorded for a file that has since passed verification or was removed.
   void clear(const FileKey& file);
-  // At most 1,024 damaged files are tracked. They can include a file that was removed during a read.
+  // A log file in which damage was found. At most 1,024 are tracked, and they can include a file that was
+  // removed during a read.
   struct Damaged {
     FileKey file;
     std::uint64_t position = 0;
@@ -51,7 +52,7 @@ class DamageReports {
   mutable Mutex mutex_;
   std::vector<Damaged> files_ GUARDED_BY(mutex_);
   std::unordered_map<FileKey, std::int64_t, FileKeyHash> last_logged_us_
-      GUARDED_BY(mutex_);  // monotonic time of the last log line
+      GUARDED_BY(mutex_);  // when each file's damage was last logged, on the monotonic clock
 };
 
 }  // namespace queen::qlog::detail

@@ -12,7 +12,8 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Collects the records of one entry, by ascending log id.
+// Reassembles one entry from its records, which are spread over several logs and are added by ascending log
+// id.
 class EntryAssembler {
  public:
   explicit EntryAssembler(std::uint64_t index) { entry_.index = {index}; }
@@ -29,7 +30,8 @@ class EntryAssembler {
     entry_.entry = record.body;
   }
 
-  // Errors: corrupt.
+  // Returns the reassembled entry. Errors: corrupt (some of its records are missing or contradict each
+  // other).
   Result<StoredEntry> finish(const AppendsOf& appends_of) && {
     if (parts_.empty()) return failed("it is in none of the logs");
     FailOnDamage policy;
@@ -79,11 +81,11 @@ class EntryAssembler {
 
   StoredEntry entry_;
   std::vector<EntryPart> parts_;
-  std::vector<MessageToWrite> messages_;  // in the order found
+  std::vector<MessageToWrite> messages_;  // the entry's message records, in the order they were read
 };
 
-// Merges the records of all logs by seq, for one call of read_entries(). A log is opened only when the merge
-// reaches its next seq.
+// Merges the records of all logs by entry index, for one call of read_entries(). A log is opened only when
+// the merge reaches the index of its next record.
 class EntryMerge {
  public:
   // Every entry up to `last` must be visible to readers (Log::publish()).
@@ -110,7 +112,8 @@ class EntryMerge {
   EntryBookmarks::Positions positions() && { return std::move(positions_); }
 
  private:
-  using Due = std::pair<std::uint64_t, std::size_t>;  // next seq, and index into positions_
+  // A log's next entry index, and the log's position in `positions_`.
+  using Due = std::pair<std::uint64_t, std::size_t>;
 
   void schedule(std::size_t i) {
     if (positions_[i].next_seq <= last_) {
@@ -120,7 +123,8 @@ class EntryMerge {
     }
   }
 
-  // Returns nullptr if the log was removed.
+  // Returns the cursor that reads the log of `positions_[i]`, creating it if needed, or nullptr if the log
+  // was removed.
   LogCursor* cursor_of(std::size_t i) {
     if (const auto found = cursors_.find(i); found != cursors_.end()) return &found->second;
     auto log = logs_.find(positions_[i].file.log);
@@ -160,7 +164,8 @@ class EntryMerge {
   std::unordered_map<std::size_t, LogCursor> cursors_;
 };
 
-// Returns a position for each of `logs`, taken from `known` if it has one.
+// Returns where to start reading each of `logs`: at its position in `known` if there is one, and otherwise at
+// entry `first`.
 EntryBookmarks::Positions positions_for(const std::vector<LogId>& logs,
                                         const EntryBookmarks::Positions& known, std::uint64_t first) {
   EntryBookmarks::Positions positions;

@@ -21,7 +21,8 @@ void LogCursor::enter(const SealedFile& file, std::uint64_t position) {
 }
 
 Result<bool> LogCursor::resume() {
-  // File ids start again at 1 if the log was removed and recreated.
+  // Use the saved file id only if the log still has that file. Ids start again at 1 if the log was removed
+  // and recreated.
   const auto file = log_->file_from(at_.next_seq, log_->has(at_.file) ? at_.file.file_id : 0, 0);
   if (!file) return false;
   const auto position =
@@ -31,8 +32,8 @@ Result<bool> LogCursor::resume() {
   return true;
 }
 
-// Moves on after the end of the current file: to the next file, or within the same one if it has grown since
-// enter().
+// Moves the cursor on from the end of the current file: to the next file, or within the same one if it has
+// grown meanwhile. Returns false at the end of the log.
 bool LogCursor::advance() {
   const auto file = log_->file_from(at_.next_seq, at_.file.file_id, at_.position);
   if (!file) return false;
@@ -80,7 +81,8 @@ Result<std::optional<std::uint64_t>> LogCursor::peek() {
 Result<ScanResult> LogCursor::take() {
   auto bytes = next_bytes(kRecordFixedBytes);
   if (!bytes) return std::move(bytes).error();
-  // scan_record() rejects a length above the limit.
+  // Read at most the size of the largest valid record. If the length field claims more, scan_record() rejects
+  // the record.
   bytes = next_bytes(
       std::min<std::uint64_t>(declared_record_bytes(*bytes), kRecordBytesMax + sizeof(std::uint32_t)));
   if (!bytes) return std::move(bytes).error();

@@ -11,22 +11,22 @@
 
 namespace queen::qlog::detail {
 
-// Where reading continues in one log. A truncation invalidates it.
+// The place in one log at which reading continues. It becomes invalid if the log is truncated.
 struct LogPosition {
-  FileKey file;  // file id 0: not known yet
+  FileKey file;  // the file to continue reading in; its file id is 0 if that is not known yet
   std::uint64_t position = 0;
-  std::uint64_t next_seq = 0;  // the next record has at least this seq, and all earlier ones less
+  std::uint64_t next_seq = 0;  // the next record has at least this entry index; all earlier ones have less
 };
 
-// A cursor holds no file descriptor, and reads ahead at most as many bytes as it has already returned, so
-// that thousands of logs can be read side by side. Not thread-safe.
+// Reads the records of one log in order. It holds no file descriptor, and reads ahead at most as many bytes
+// as it has already returned, so that thousands of logs can be read side by side. Not thread-safe.
 class LogCursor {
  public:
   LogCursor(SharedState& shared, std::shared_ptr<Log> log, const LogPosition& from)
       : shared_(shared), log_(std::move(log)), at_(from) {}
 
-  // Returns the seq of the next record without verifying it, or nullopt at the end of the log. Errors:
-  // corrupt, busy, unavailable.
+  // Returns the entry index of the next record without verifying the record, or nullopt at the end of the
+  // log. Errors: corrupt, busy, unavailable.
   Result<std::optional<std::uint64_t>> peek();
   // Verifies and returns the record that peek() found. It borrows from the cursor until the next call.
   // Errors: as for peek().
@@ -35,16 +35,18 @@ class LogCursor {
   const LogPosition& position() const { return at_; }
 
  private:
-  // Both return false at the end of the log.
+  // resume() finds the file and byte at which to start reading, and advance() moves on from the end of a
+  // file. Both return false at the end of the log.
   Result<bool> resume();
   bool advance();
   void enter(const SealedFile& file, std::uint64_t position);
   Result<BytesView> next_bytes(std::uint64_t size);
 
   SharedState& shared_;
-  const std::shared_ptr<Log> log_;  // keeps a removed log alive
+  const std::shared_ptr<Log> log_;  // shared ownership keeps the log alive if it is removed during the read
   LogPosition at_;
-  std::uint64_t file_bytes_ = 0;  // published length of the current file; 0 before resume()
+  // The length of the current file that readers may see; 0 before the first read.
+  std::uint64_t file_bytes_ = 0;
   Bytes buffer_;
   std::uint64_t buffer_at_ = 0;
   std::uint64_t taken_bytes_ = 0;
@@ -56,7 +58,8 @@ class EntryBookmarks {
  public:
   using Positions = std::vector<LogPosition>;  // by ascending log id
 
-  // Removes and returns the positions for reading from entry `next`. Returns none if they are unknown.
+  // Removes and returns the saved position in each log for reading from entry `next`. Returns an empty list
+  // if none was saved.
   Positions take(std::uint64_t next) {
     const MutexLock guard(mutex_);
     const auto found = std::ranges::find(bookmarks_, next, &Bookmark::next);
@@ -78,7 +81,8 @@ class EntryBookmarks {
   }
 
  private:
-  // Enough for four followers and apply to read at different positions, plus a few abandoned bookmarks.
+  // How many read positions are remembered: enough for four followers and the applying of entries to read at
+  // different places, plus a few abandoned ones.
   static constexpr std::size_t kBookmarksMax = 8;
   struct Bookmark {
     std::uint64_t next = 0;
@@ -86,7 +90,7 @@ class EntryBookmarks {
   };
 
   Mutex mutex_;
-  std::vector<Bookmark> bookmarks_ GUARDED_BY(mutex_);  // oldest first
+  std::vector<Bookmark> bookmarks_ GUARDED_BY(mutex_);  // where recent reads of entries ended, oldest first
 };
 
 }  // namespace queen::qlog::detail

@@ -8,8 +8,9 @@
 
 namespace queen::qlog::detail {
 
-// Searches from the newest file to the oldest, using a directory instead of the files it covers. The
-// requested offset may fall into a gap, so the nearest later run is kept while older files are searched.
+// Finds the records of a partition from an offset on. Searches from the newest file to the oldest, using a
+// directory file (an index over many files) instead of the files that it covers. The offset may fall into a
+// gap, so the nearest later records found so far are kept while older files are searched.
 class Log::Search {
  public:
   Search(Log& log, const IndexQuery& query, std::size_t records_max)
@@ -55,8 +56,8 @@ class Log::Search {
     return probe;
   }
 
-  // Tries the matching rows in order, because a row's file may since have been removed, or rewritten without
-  // the partition's records.
+  // Searches the log files that a directory file (an index over many files) names for the partition. They are
+  // tried in order, because a file may since have been removed, or rewritten without the partition's records.
   Status search(const SealedDirectory& directory) {
     const auto found = directory.find(query_);
     conclusive_ = found.conclusive;
@@ -141,8 +142,8 @@ std::uint64_t Log::bytes_on_disk() const {
 
 namespace {
 
-// Builds the SeqPoints of a file. Stops silently at a damaged record; a seek() that reaches the record
-// reports it.
+// Scans a file to build its sparse map from entry indexes to byte positions. Stops silently at a damaged
+// record; a seek() that reaches the record reports it.
 Result<SeqPoints> points_by_scan(disk::File& file, std::uint64_t bytes) {
   SeqPoints points;
   FileScanner scanner(file, bytes);

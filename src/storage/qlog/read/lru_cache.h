@@ -9,8 +9,8 @@
 
 namespace queen::qlog::detail {
 
-// Identifies one version of a record file. A rewrite keeps the file id but changes the generation, because
-// positions in the old version are invalid in the new one.
+// Identifies one version of a log file. When reclamation rewrites a file, the file keeps its id but gets a
+// new `generation`, because byte positions in the old version are invalid in the new one.
 struct FileKey {
   LogId log;
   std::uint32_t file_id = 0;

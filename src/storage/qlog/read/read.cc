@@ -25,11 +25,12 @@ class BatchBuilder {
   bool empty() const { return messages_.messages.empty(); }
   ReadBatch take() { return std::move(messages_); }
 
-  // Adds nothing on failure. Errors: corrupt, unavailable.
+  // Reads the record at `at` and adds its messages to the result, as far as the limits allow. Adds nothing on
+  // failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
     const bool keeps_batch = at.base_offset >= limits_.batches_from && at.end <= limits_.end_offset;
-    // A stored batch is returned whole, and the index does not show whether a record is one. So a record that
-    // could be returned as a batch is not read unless all of it fits.
+    // A Kafka batch is returned whole, and the index does not show whether a record holds one. So a record
+    // that could be returned as a batch is read only if all of it fits in the byte limit, or it is the first.
     if (at.base_offset >= limits_.end_offset ||
         (keeps_batch && !empty() && bytes_ + at.length > limits_.payload_bytes_max)) {
       full_ = true;
@@ -106,8 +107,8 @@ class PartitionReader {
 
   Result<ReadBatch> run() {
     while (!batch_.full() && next_ < limits_.end_offset) {
-      // If a file was replaced or truncated since the last lookup, the index position in run_ may be stale,
-      // so search from scratch.
+      // If a file was replaced or truncated since the last index lookup, the saved result (`run_`) may be
+      // stale, so search from scratch.
       const std::uint64_t swaps = log_.swaps();
       if (std::exchange(swaps_, swaps) != swaps) run_ = {};
       auto run =
@@ -157,7 +158,8 @@ class PartitionReader {
     return shared_.options.clock == nullptr ? 0 : shared_.options.clock->mono_us();
   }
 
-  // Issues read-ahead hints for the rest of the run, so that the disk reads overlap.
+  // Issues read-ahead hints for the records that the last index lookup found, starting with number `from`, so
+  // that the disk reads overlap.
   void read_ahead(std::size_t from) {
     const auto file = shared_.open_file(run_.file);
     if (!file) return;
@@ -177,8 +179,9 @@ class PartitionReader {
   const ReadLimits& limits_;
   BatchBuilder batch_;
   RecordRun run_;
-  std::size_t failed_ = 0;   // position in run_ of the record being read
-  std::uint64_t swaps_ = 0;  // the value of log_.swaps() before run_ was looked up
+  // Position in `run_.records` of the record being read, to name it if the read fails.
+  std::size_t failed_ = 0;
+  std::uint64_t swaps_ = 0;  // the log's count of file changes just before the last index lookup
   bool slow_ = false;
 };
 
@@ -227,8 +230,8 @@ AppendInfo append_info_of(const IndexRecord& at) {
           .stored_bytes = at.length > overhead ? static_cast<std::uint32_t>(at.length - overhead) : 0};
 }
 
-// Sets `location` to the record that was read, so that the caller can report damage after ruling out a
-// concurrent file swap.
+// Reads the transaction id hashes of the record that contains `offset`. Sets `location` to that record, so
+// that the caller can report damage once it knows that the file was not replaced during the read.
 Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid pid, std::uint64_t offset,
                                               RecordRun& location) {
   std::optional<AppendHashes> none;
@@ -248,7 +251,7 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// Returns the uncompressed size of an append from the first bytes of its payload section: a stored batch
+// Returns the uncompressed size of an append's messages from their first stored bytes: a stored Kafka batch
 // begins with that size, and a zstd frame has it in its header (RFC 8878, 3.1.1.1). Those bytes are read
 // without the record's checksum, so an implausibly high size is confirmed by reading the whole record. Such a
 // record is small compared with the size that it claims.
@@ -334,8 +337,8 @@ Result<std::uint32_t> QueueLogsImpl::raw_bytes_of(LogId log, Pid pid, const Appe
   const auto found = find(log);
   if (found == nullptr) return append.stored_bytes;
   auto bytes = retry_on_file_swap(*found, [&] { return raw_bytes_in(*shared_, *found, pid, append); });
-  // Damage is not an error here, because it would stop retention, which is what removes the damaged record.
-  // The scrub reports it.
+  // For a damaged record, return its stored size instead of an error. An error would stop retention, which is
+  // what eventually removes the record. The background scrub reports the damage.
   if (!bytes && bytes.error().code == Errc::corrupt) return append.stored_bytes;
   return bytes;
 }

@@ -17,7 +17,7 @@ Result<std::shared_ptr<const Bytes>> read_bytes(SharedState& shared, const FileK
 
 struct ReadRecord {
   Record record;                        // borrows from `buffer`
-  std::shared_ptr<const Bytes> buffer;  // shared with the ReadBatch
+  std::shared_ptr<const Bytes> buffer;  // the record's bytes; the result of a read keeps them alive too
 };
 // Reads the message record at `at`. Errors: corrupt (invalid, or different from the index), unavailable.
 Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const IndexRecord& at);

@@ -11,10 +11,12 @@ namespace {
 
 constexpr std::size_t kSampleRecords = 32;
 
-// The copy is synced in chunks, so that the writer's syncs never queue behind a whole file of dirty pages.
+// The copy of a log file's live records is synced after this many bytes, so that the writer's syncs never
+// queue behind a whole file of dirty pages.
 constexpr std::size_t kPieceBytes = 4ULL << 20;
 
-// Appends records to the copy and builds its index.
+// Appends live records to the new file that will replace a partly expired log file, and builds the new file's
+// index.
 class Copier {
  public:
   Copier(disk::File& to, IndexFile& index) : to_(to), index_(index) {}
@@ -55,12 +57,14 @@ Status copy_records(SharedState& shared, const FileKey& from, const std::vector<
 }
 
 constexpr std::int64_t kPassUs = 200'000;
-// Delay before a file is examined again.
+// The delay before reclamation examines the same log file again.
 constexpr std::int64_t kRecheckUs = 5'000'000;
-// A file is not scanned again before this delay for each of its live partitions. A lookup takes about a
-// microsecond, so the scans of a file use at most 1% of a core.
+// Before a file is scanned for expired records again, reclamation waits this long for each partition with
+// live records in it. Looking up a partition takes about a microsecond, so the scans of a file use at most 1%
+// of a core.
 constexpr std::int64_t kRecheckUsPerPartition = 100;
-// A file without releases is still scanned this often, in case the host failed to report one.
+// A file is scanned this often even if none of its records was reported as expired, in case a report was
+// missed.
 constexpr std::int64_t kRecheckUnchangedUs = 6 * 3'600'000'000LL;
 constexpr std::int64_t kRecheckAfterFailureUs = 60'000'000;
 // Limits the average rewrite rate. Otherwise retention that expires a large file one message at a time would
@@ -87,8 +91,9 @@ bool LivenessScan::expired(const IndexRecord& record,
 double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const {
   const std::size_t left = index_->count() - dead_prefix_;
   const std::size_t count = std::min(kSampleRecords, left);
-  // If the budget does not allow a full sample, report the file as dead, which starts a complete scan. A
-  // smaller sample could miss the dead records in every pass, whereas a scan can be resumed in the next one.
+  // If this reclaim pass has too few lookups left for a full sample, report the file as 100% dead, which
+  // starts a complete scan. A smaller sample could miss the dead records in every pass, whereas a scan can be
+  // resumed in the next one.
   if (count == 0 || count > budget.lookups_left) return 100;
 
   std::vector<IndexRecord> sample;
@@ -103,7 +108,8 @@ double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budge
   INVARIANT(partitions.size() == count, "{} results for {} partitions", partitions.size(), count);
 
   std::size_t dead_of_sample = 0;
-  // Pins are not looked up. An estimate that is too high only causes a complete scan.
+  // Count expired records as dead, even if a lease or a dead letter may still need them. An estimate that is
+  // too high only causes a complete scan.
   for (std::size_t i = 0; i < count; ++i)
     if (expired(sample[i], partitions[i])) ++dead_of_sample;
   const double estimated = static_cast<double>(dead_of_sample * left) / static_cast<double>(count);
@@ -240,7 +246,8 @@ bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite) {
 Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   const std::string& root = shared.options.directory;
   const std::uint32_t id = rewrite.old.id;
-  // If this fails, the old index no longer matches the file and is rebuilt on first use.
+  // Write the index of the rewritten file. If that fails, the old index no longer matches the file and is
+  // rebuilt on first use.
   ignore(disk::replace_file(shared.disk, index_path(root, rewrite.log, id), rewrite.index),
          "the index is rebuilt on demand");
   auto done = shared.disk.rename(rewrite_path(root, rewrite.log, id), record_file(root, rewrite.log, id));
@@ -251,8 +258,8 @@ Status rename_copy(SharedState& shared, const Rewrite& rewrite) {
   // Drop the in-memory index; from now on it is loaded from disk.
   shared.indexes.erase({rewrite.log, id, rewrite.fresh.generation});
 
-  // If the directory cannot be synced, a crash may restore the old file. That is harmless, because it has
-  // every record of the copy.
+  // If the directory cannot be synced, a crash may undo the rename and restore the old log file. That is
+  // harmless, because the old file has every record of its rewritten copy.
   return shared.disk.sync_dir(log_directory(root, rewrite.log));
 }
 
@@ -290,8 +297,8 @@ ReclaimReport FileReclaimer::pass() {
   return report_;
 }
 
-// Takes obsolete files out of the manifest and hides them from readers, once the durable checkpoint no longer
-// lists them.
+// Prepares the unlink of files without live records, once the durable checkpoint no longer lists them: takes
+// them out of the manifest (the files that recovery expects to find) and hides them from readers.
 void FileReclaimer::hide_obsolete() {
   const std::uint64_t durable = host_.checkpoints_durable();
   std::unordered_map<LogId, std::vector<std::uint32_t>> due;
@@ -347,8 +354,8 @@ bool FileReclaimer::unlink(const ObsoleteFile& obsolete) {
   return true;
 }
 
-// The key is evicted now and again in the next pass: a concurrent reader may put the old file back into the
-// cache, where its descriptor would keep the disk space allocated.
+// Evicts a removed or replaced file from the caches, now and again in the next reclaim pass. A concurrent
+// reader may put the old file back into the cache, where its descriptor would keep the disk space allocated.
 void FileReclaimer::drop(const FileKey& key) {
   logs_.shared().drop(key);
   dropped_.push_back(key);
@@ -381,8 +388,9 @@ void FileReclaimer::finish_copy() {
   copy_.reset();
 }
 
-// Makes the files that may hold a released record candidates again. No scan may be in progress: it could have
-// passed such a record, and would then mark its file as having nothing to free.
+// Asks the host which records have died since the last call, and makes the files that may hold them eligible
+// for a scan again. No scan may be in progress: it could have passed such a record, and would then mark its
+// file as having nothing to free.
 void FileReclaimer::apply_releases() {
   INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
@@ -392,7 +400,8 @@ void FileReclaimer::apply_releases() {
   }
   if (releases->empty()) return;
 
-  // For each log that has a skipped file, the timestamp of the newest released record.
+  // The timestamp of the newest record reported dead, for each log with a file that is being skipped because
+  // it had nothing to free.
   std::unordered_map<LogId, std::int64_t> newest_us;
   for (const auto& [key, state] : file_states_)
     if (state.live_from_us) newest_us.emplace(key.log, INT64_MIN);
@@ -404,22 +413,24 @@ void FileReclaimer::apply_releases() {
     if (state.live_from_us && *state.live_from_us <= newest_us[key.log]) state.live_from_us.reset();
 }
 
-// Returns an upper bound of the timestamps of the released records.
+// Returns an upper bound on the timestamps of the records that `release` reports as dead.
 std::int64_t FileReclaimer::newest_released_us(const ReclamationHost::Release& release) {
   if (release.end == ReclamationHost::Release::kWholeLog) return INT64_MAX;
-  // Skip the lookup once half of the pass's time is used, and leave the rest for scans.
+  // Once half of this reclaim pass's time is used, skip the index lookup and assume that any record may have
+  // died. The remaining time is for scanning files.
   if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;
   const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
   return last && !last->empty() ? last->front().created_at : INT64_MAX;
 }
 
-// Re-examines files that were obsolete but not yet unlinked when the node last stopped. A file that turns out
-// to have live records is kept.
+// Re-examines the files that were waiting to be unlinked when the node last stopped. A file that turns out to
+// have live records is kept.
 void FileReclaimer::examine_unlisted() {
   for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < bounds_.reclaim_files; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
-    // The floor is read before the file, because a file above the floor may be truncated meanwhile.
+    // Read the recovery floor (the highest entry that may be reclaimed) before the file's details, because a
+    // file with later entries may be truncated meanwhile.
     const std::uint64_t floor = host_.recovery_floor().value;
     const auto log = logs_.find(id);
     const auto found = log ? log->file(file_id) : std::nullopt;
@@ -454,13 +465,15 @@ void FileReclaimer::walk() {
 }
 
 bool FileReclaimer::walk_log(Log& log) {
-  // The floor is read before the list, because a file above the floor may be truncated after it was listed.
+  // Read the recovery floor (the highest entry that may be reclaimed) before the list of files, because a
+  // file with later entries may be truncated after it was listed.
   const std::uint64_t floor = host_.recovery_floor().value;
   const auto files = log.sealed_files();
   const auto obsolete = log.obsolete_files();
   for (const auto& file : *files) {
     if (file.id <= walk_.last_file_id || lists_file(obsolete, file.id)) continue;
-    if (file.highest_seq > floor) continue;  // its entries may still be replayed, read or truncated
+    // The file's entries may still be replayed, sent to another replica or truncated.
+    if (file.highest_seq > floor) continue;
     if (!is_candidate(log.key_of(file))) continue;
     if (report_.examined >= bounds_.reclaim_files || budget_.spent()) return false;
     walk_.last_file_id = file.id;
@@ -492,7 +505,7 @@ bool FileReclaimer::examine(Log& log, const SealedFile& file) {
   }
 
   LivenessScan scan(log.id(), file, std::move(*index), state.dead_prefix);
-  // Skip the full scan if the sample is below half of the threshold.
+  // Skip the full scan if a sample shows less than half of the dead percentage that would justify a rewrite.
   if (min_dead_pct() > 0 && !must_purge(log.id(), file) &&
       2 * scan.sample_dead_pct(host_, budget_) < min_dead_pct()) {
     scan.release_pages();
@@ -525,7 +538,8 @@ void FileReclaimer::decide(const LivenessScan& scan) {
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
 
-  // A purge rewrites the file to remove anything at all. Otherwise enough of the file must be dead.
+  // A purge of erased data rewrites the file if it has anything but live messages. Otherwise enough of the
+  // file must be dead.
   const bool worth_rewriting =
       must_purge(scan.log(), scan.file())
           ? scan.any_dead() || scan.has_unindexed_records()
@@ -540,8 +554,9 @@ void FileReclaimer::decide(const LivenessScan& scan) {
   file_states_[log->key_of(scan.file())].recheck_at_us = 0;
 }
 
-// Normally a pass rewrites at most one file. A purge may have thousands of small files to rewrite, so it may
-// do several in a pass, at the same average rate of bytes.
+// Returns whether a file may be rewritten now. Normally one reclaim pass rewrites at most one file. A purge
+// of erased data may have thousands of small files to rewrite, so it may do several in a pass, at the same
+// average rate of bytes.
 bool FileReclaimer::may_rewrite() const {
   if (copy_) return false;
   if (!purge_.last_files.empty()) return now() + kPassUs >= rewrite_not_before_us_;
@@ -563,8 +578,8 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
   SharedState& shared = logs_.shared();
   const std::vector<IndexRecord> live = scan.live();
 
-  // Do not start a copy that does not fit. It would fill the volume, and so fail the acks and deletions that
-  // could free space.
+  // Do not start copying the live records if they do not fit on the disk. The copy would fill the volume, and
+  // so fail the acks and deletions that could free space.
   std::uint64_t live_bytes = 0;
   for (const IndexRecord& record : live) live_bytes += record.length;
   if (!host_.make_room(live_bytes)) {
@@ -584,21 +599,22 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
   ++report_.rewritten;
   rewrite_not_before_us_ = std::max(now(), rewrite_not_before_us_) +
                            static_cast<std::int64_t>(copy->fresh.bytes) * 1'000'000 / kCopyBytesPerSecond;
-  // During a purge, leave the new file alone for a while. Under steady retention it would otherwise be
-  // rewritten again and again, ahead of the files that the purge still needs.
+  // During a purge of erased data, leave the rewritten file alone for a while. Under steady retention it
+  // would otherwise be rewritten again and again, ahead of the files that the purge still needs.
   if (!purge_.last_files.empty())
     file_states_[log.key_of(copy->fresh)] = {.dead_prefix = 0,
                                              .recheck_at_us = now() + kRecheckAfterFailureUs,
                                              .live_from_us = std::nullopt,
                                              .purged = true};
 
-  // The copy waits for a checkpoint. Marking the log as changed causes one even on an idle node.
+  // The rewritten copy may replace the old file only after the next checkpoint. Marking the log as changed
+  // causes a checkpoint even on an idle node.
   logs_.mark_changed(log.id());
   copy_.emplace(
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
 
-  // A copy that drops only entry parts and padding has every message that any checkpoint needs, so it need
-  // not wait for a new checkpoint.
+  // A rewritten copy that omits no message, but only entry records and padding, has everything that any
+  // checkpoint needs. It can replace the old file without waiting for a new checkpoint.
   if (scan.any_dead()) return;
   copy_->checkpoints_begun = 0;
   finish_copy();

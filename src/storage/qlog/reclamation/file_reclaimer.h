@@ -39,11 +39,11 @@
 
 namespace queen::qlog::detail {
 
-// The work remaining to one reclaim pass.
+// The partition lookups and the time that the current pass of space reclamation may still use.
 struct ReclaimBudget {
   std::uint64_t lookups_left = 0;
   std::uint64_t lookups_at_once = 0;
-  std::int64_t deadline_us = 0;  // monotonic
+  std::int64_t deadline_us = 0;  // when the reclaim pass must stop, on the monotonic clock
   Clock* clock = nullptr;
 
   bool spent() const { return lookups_left == 0 || clock->mono_us() >= deadline_us; }
@@ -59,7 +59,8 @@ class LivenessScan {
 
   // Estimates the percentage of dead records from a sample of up to 32.
   double sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const;
-  // Continues the scan. Returns true when it is complete and false if the budget ran out.
+  // Continues the search for the file's live records. Returns true when it is complete, and false if `budget`
+  // ran out of time or lookups.
   bool advance(ReclamationHost& host, ReclaimBudget& budget);
 
   LogId log() const { return log_; }
@@ -73,7 +74,8 @@ class LivenessScan {
   bool all_dead() const { return dead_prefix_ == index_->count(); }
   // Returns the percentage of message bytes that are dead. Requires a complete scan.
   double dead_pct() const;
-  // Returns whether the file has entry parts or padding, which a rewrite leaves out.
+  // Returns whether the file has records that hold no messages (entries, stubs or padding), which a rewrite
+  // leaves out.
   bool has_unindexed_records() const;
   // Returns the live records in file order. Requires a complete scan.
   std::vector<IndexRecord> live() const;
@@ -84,34 +86,36 @@ class LivenessScan {
   // The consecutive index records of one partition.
   struct Run {
     Pid pid;
-    std::size_t from = 0, to = 0;  // range of index records
-    std::size_t dead_to = 0;       // the records before this position are dead
+    std::size_t from = 0, to = 0;  // the partition's records are at positions [from, to) of the file's index
+    std::size_t dead_to = 0;       // the partition's records before this index position have expired
   };
 
   std::vector<Run> next_runs(std::size_t limit) const;
-  // Returns whether the record's partition is gone or has moved past it. Such a record is dead unless it is
-  // pinned.
+  // Returns whether the record has expired: its partition is gone, or retention has passed its last offset.
+  // Such a record is dead unless a lease or a dead letter still refers to it.
   bool expired(const IndexRecord& record, const std::optional<ReclamationHost::Partition>& partition) const;
-  // Returns the pinned records among the expired ones of `run`, each as a run of its own.
+  // Returns the expired records of `run` (one partition's records) that a lease or a dead letter still refers
+  // to, each as a Run of one record.
   std::vector<Run> pinned(ReclamationHost& host, const Run& run) const;
   void classify(ReclamationHost& host, Run run, const std::optional<ReclamationHost::Partition>& partition);
 
   const LogId log_;
   const SealedFile file_;
-  const std::shared_ptr<const SealedIndex> index_;  // shared with the index cache
+  // The index of the scanned file, shared with the index cache.
+  const std::shared_ptr<const SealedIndex> index_;
   std::size_t dead_prefix_;
   std::size_t at_;  // the next index record to examine
   bool any_dead_;
   bool any_pinned_ = false;
   std::int64_t oldest_live_us_ = INT64_MAX;
-  std::vector<Run> alive_;  // runs with live records, which are [dead_to, to)
+  std::vector<Run> alive_;  // the live records found so far: index positions [dead_to, to) of each element
 };
 
 // A copy of the live records of a sealed file, which has not yet replaced that file.
 struct Rewrite {
   LogId log;
   SealedFile old, fresh;
-  std::shared_ptr<disk::File> file;  // later shared with the cache and readers
+  std::shared_ptr<disk::File> file;  // the open copy; later shared with the file cache and readers
   Bytes index;                       // the encoded index of the copy
 };
 
@@ -120,51 +124,58 @@ struct Rewrite {
 Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
                           const std::vector<IndexRecord>& live, const std::function<bool()>& should_continue);
 
-// Redirects new reads to the copy. The copy is pinned until rename_copy(), because its final path still
-// refers to the old file; readers that have the old file open keep using it. Returns false, having done
-// nothing, if the log lock is busy.
+// Redirects new reads from a log file to its rewritten copy. The copy is held open until rename_copy(),
+// because its final path still refers to the old file; readers that have the old file open keep using it.
+// Returns false, having done nothing, if the log lock is busy.
 bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite);
 
-// Durably renames the index and then the copy over the originals. Call after publish_copy(). Errors: full,
-// unavailable; readers keep using the copy and the caller should retry.
+// Durably replaces a log file's index, and then the file, with their rewritten copies. Call after
+// publish_copy(). Errors: full, unavailable; readers keep using the copy and the caller should retry.
 Status rename_copy(SharedState& shared, const Rewrite& rewrite);
 
-// Invariant: every record that is live according to the durable checkpoint is on disk.
+// Unlinks or rewrites sealed log files to free the space of expired records. Invariant: every record that is
+// live according to the durable checkpoint is on disk.
 class FileReclaimer {
  public:
   // The arguments must outlive this object.
   FileReclaimer(QueueLogsImpl& logs, ReclamationHost& host, const ReclamationSettings& settings);
 
-  // Implements LogReclamation::reclaim_pass.
+  // Does one bounded step of unlinking and rewriting files. See LogReclamation::reclaim_pass().
   ReclaimReport pass();
 
-  // Implements LogReclamation::begin_purge.
+  // Starts removing erased data, and the entries up to `index`, from all files. See
+  // LogReclamation::begin_purge().
   void begin_purge(EntryIndex index);
-  // Returns the logs whose active file the purge needs sealed. Also asks the writer to seal those files,
-  // because a busy log always has an unsynced write and cannot be sealed from this thread.
+  // Returns the logs whose active file must be sealed before erased data can be purged from it. Also asks the
+  // writer to seal those files, because a busy log always has an unsynced write and cannot be sealed from
+  // this thread.
   std::vector<std::shared_ptr<Log>> request_seals();
-  // Ends the purge and returns true if no sealed file is left to purge.
+  // If no sealed file can hold erased data any more, ends the purge and returns true.
   bool finish_purge();
 
  private:
   struct ObsoleteFile {
     LogId log;
     SealedFile file;
-    std::uint64_t checkpoints_begun = 0;  // the host's count when the file was unlisted
-    bool hidden = false;                  // no longer visible to readers
+    // The number of checkpoints begun when the file was found dead. It is unlinked once a later one is
+    // durable.
+    std::uint64_t checkpoints_begun = 0;
+    bool hidden = false;  // readers no longer see the file, so it can be unlinked
   };
   struct Copy {
     Rewrite rewrite;
-    std::uint64_t checkpoints_begun = 0;  // the host's count after the liveness scan
+    // The number of checkpoints begun when the copy was made. It replaces the old file once a later one is
+    // durable.
+    std::uint64_t checkpoints_begun = 0;
     bool published = false;
   };
   struct FileState {
     std::size_t dead_prefix = 0;
-    std::int64_t recheck_at_us = 0;  // monotonic
+    std::int64_t recheck_at_us = 0;  // earliest time to examine the file again, on the monotonic clock
     // The timestamp of the file's oldest live record, if the last scan found nothing to free. The file is
-    // skipped until the log releases a record that is at least this new.
+    // skipped until a record of its log that is at least this new is reported dead.
     std::optional<std::int64_t> live_from_us;
-    bool purged = false;  // the file has been found clean, or rewritten, since begin_purge()
+    bool purged = false;  // the current purge has found no erased data in the file, or has rewritten it
   };
 
   bool stopped() { return logs_.poisoned() || !host_.should_continue(); }
@@ -184,7 +195,8 @@ class FileReclaimer {
   void walk();
   bool walk_log(Log& log);
   bool is_candidate(const FileKey& key);
-  // Returns false if the budget ran out.
+  // Scans a sealed file for dead records, and starts its unlink or rewrite if that is worthwhile. Returns
+  // false if this reclaim pass has run out of time or lookups.
   bool examine(Log& log, const SealedFile& file);
   bool finish_scan();
   void decide(const LivenessScan& scan);
@@ -197,28 +209,31 @@ class FileReclaimer {
   const ReclamationSettings& settings_;
   const Bounds& bounds_;
 
-  // The files that the checkpoint at boot no longer listed. They are examined before all other files.
+  // The files that existed at boot although the checkpoint no longer listed them, as (log, file id). They
+  // were about to be unlinked, so they are examined before all other files.
   std::deque<std::pair<LogId, std::uint32_t>> unlisted_;
   std::vector<ObsoleteFile> obsolete_;
   std::optional<Copy> copy_;
-  std::optional<LivenessScan> scan_;  // suspended when the budget ran out
-  std::vector<FileKey> dropped_;      // evicted in the previous pass
+  std::optional<LivenessScan> scan_;  // a file's scan that ran out of time or lookups, to be resumed
+  // Files evicted from the caches in the previous pass, to be evicted once more.
+  std::vector<FileKey> dropped_;
   std::unordered_map<FileKey, FileState, FileKeyHash> file_states_;
   std::int64_t rewrite_not_before_us_ = 0;
 
   struct Purge {
-    EntryIndex index;  // the entries up to here are to be removed
-    // For each log, the newest file that had records when the purge began. Empty if there is no purge.
+    EntryIndex index;  // the purge removes the entries up to this index from the files
+    // For each log, the newest file that had records when the purge of erased data began. Empty if there is
+    // no purge.
     std::map<LogId, std::uint32_t> last_files;
   } purge_;
-  // Where the next pass resumes.
+  // The log and file at which the next reclaim pass resumes its walk over all sealed files.
   struct Walk {
-    std::vector<LogId> logs;  // the logs of this round, ascending
+    std::vector<LogId> logs;  // ids of the logs that existed when the walk over all logs began, ascending
     std::size_t at = 0;
     std::uint32_t last_file_id = 0;
   } walk_;
 
-  // State of the current pass.
+  // What the current reclaim pass has done, and how much more it may do.
   ReclaimReport report_;
   ReclaimBudget budget_;
 };

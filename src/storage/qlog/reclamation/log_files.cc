@@ -81,7 +81,8 @@ void Log::replace_directories(const SealedDirectories& old, std::shared_ptr<cons
   shared_.indexes.count_maps(static_cast<std::int64_t>(all->size()) - before);
   std::shared_ptr<const SealedDirectories> fresh = std::move(all);
   const MutexLock guard(mutex_);
-  std::swap(directories_, fresh);  // the old ones are unmapped after the lock is released
+  // After the swap, `fresh` holds the old list, so its files are unmapped only after the lock is released.
+  std::swap(directories_, fresh);
 }
 
 }  // namespace queen::qlog::detail

@@ -59,8 +59,8 @@ std::vector<std::shared_ptr<Log>> FileReclaimer::request_seals() {
 }
 
 bool FileReclaimer::finish_purge() {
-  // A file that awaits its rename or unlink may be gone from its log's list of files, but is still on the
-  // disk.
+  // The purge is not finished while an old file awaits its replacement or unlink. Such a file may be gone
+  // from its log's list of files, but its erased data is still on the disk.
   if (copy_ && must_purge(copy_->rewrite.log, copy_->rewrite.old)) return false;
   for (const ObsoleteFile& obsolete : obsolete_)
     if (obsolete.file.first_seq <= purge_.index.value && obsolete.hidden) return false;

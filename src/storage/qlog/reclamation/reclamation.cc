@@ -30,7 +30,9 @@ class ReclamationImpl final : public LogReclamation {
  private:
   struct Removal {
     LogId log;
-    std::uint64_t checkpoints_begun = 0;  // the host's count when the removal was planned
+    // The number of checkpoints begun when the removal was planned. The log is removed once a later one is
+    // durable.
+    std::uint64_t checkpoints_begun = 0;
   };
 
   bool is_per_queue(LogId log) const;
@@ -41,7 +43,8 @@ class ReclamationImpl final : public LogReclamation {
   Status finish_removals(IdleReport& report);
   Result<bool> seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits);
 
-  // The next two return false if they must be retried. An error means that the logs are poisoned.
+  // seal() and finish_removal() return false if they must be retried. An error means that the logs have
+  // failed and accept no more writes.
   Result<bool> seal(Log& log, std::int64_t now_us);
   Result<bool> finish_removal(const Removal& removal, IdleReport& report);
 
@@ -57,13 +60,14 @@ class ReclamationImpl final : public LogReclamation {
   std::int64_t next_release_us_ = 0;
   std::vector<Removal> removals_;
   const std::uint32_t steps_max_ = logs_.shared().options.bounds.idle_steps;
-  LogId next_;                   // where the next pass resumes
-  bool marker_written_ = false;  // the REMOVED marker is durable
+  LogId next_;                   // the log at which the next idle_pass() resumes
+  bool marker_written_ = false;  // the file REMOVED, which records that some log was removed, is durable
 };
 
 namespace {
 
-// On a full disk, smaller files still wait for their age, because a seal takes blocks for two new files.
+// On a full disk, active files of at least this size are sealed early so that they can be reclaimed. Smaller
+// ones wait until they are old enough, because sealing allocates blocks for two new files.
 constexpr std::uint64_t kEarlySealBytesMin = 64 << 10;
 // An index that is not searched for this long has its resident pages released.
 constexpr std::int64_t kReleasePagesEveryUs = 30'000'000;
@@ -84,8 +88,8 @@ bool ReclamationImpl::old_enough(const ActiveFile& file, std::int64_t now_us) co
   return settings_.seal_age_us > 0 && now_us - file.since_us >= settings_.seal_age_us;
 }
 
-// Recovery treats the entries of a sealed file as synced, so they must first be synced in every log they
-// touch.
+// Returns whether the active file may be sealed. Recovery treats the entries of a sealed file as synced, so
+// they must first be synced in every log that they touch.
 bool ReclamationImpl::sealable(const ActiveFile& file) const {
   return !file.empty && !file.unsynced && file.highest_seq <= logs_.synced_index();
 }
@@ -125,15 +129,17 @@ Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLim
   return report;
 }
 
-// Seals the active file if it has reached its limit or the seal age, or if the disk is full. Returns whether
-// it did.
+// Seals the active file if it has reached the age or size at which it is due, or if the disk is full. Returns
+// whether the file was sealed.
 Result<bool> ReclamationImpl::seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits) {
   const ActiveFile file = log.active_file();
   const bool at_limit = limits.contains(log.id()) && has_reached(limits.at(log.id()), file, now_us);
-  // A busy log always has an unsynced write and cannot be sealed from this thread, so ask the writer too.
+  // A busy log always has an unsynced write, so this thread cannot seal its file. Ask the writer to seal it
+  // too.
   if (at_limit) log.request_roll(file.id);
 
-  // On a full disk the writer is not asked: its write would fail if the seal found no space.
+  // On a full disk, seal the file early so that it can be reclaimed. The writer is not asked to do that,
+  // because its write would fail if sealing found no space.
   const bool early = file.bytes >= kEarlySealBytesMin && host_.disk_is_full();
   const bool due = at_limit || early || old_enough(file, now_us);
   if (!due || !sealable(file)) return false;
@@ -144,17 +150,17 @@ Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);
   if (log.removed()) return false;
-  const ActiveFile file = log.active_file();  // re-read under the lock
+  const ActiveFile file = log.active_file();  // read again, now that the log's lock is held
   if (!sealable(file)) return false;
 
   auto done = log.roll(std::max(logs_.next_index(), file.highest_seq + 1), now_us);
-  // Both errors are transient and leave the active file usable.
+  // A full disk and a lack of file descriptors are transient, and leave the active file usable.
   if (!done && (done.error().code == Errc::full || done.error().code == Errc::busy)) return false;
   if (!done) return logs_.poison(std::move(done).error());
   logs_.mark_changed(log.id());
 
-  // Add the new file to the manifest now, so that a later write needs no free inode. If this fails, the
-  // writer adds the file.
+  // Add the new file to the manifest (the files that recovery expects to find) now, so that a later write
+  // needs no free inode. If this fails, the writer adds the file.
   const FileKey next = log.active_key();
   log.set_tracked(logs_.manifest().add({&next, 1}).has_value());
   return true;
@@ -198,11 +204,11 @@ Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport&
   {
     if (!log->log_lock().try_lock()) return false;
     const MutexLock log_lock(log->log_lock(), std::adopt_lock);
-    // A write has cancelled the removal.
+    // A write to the log has cancelled its removal, so there is nothing left to do.
     if (!log->removal_planned()) return true;
 
     if (auto done = rename_to_dead(*log); !done) {
-      // If the logs are poisoned, the rename succeeded but may not be durable. The removal is then not
+      // If the logs have failed, the rename succeeded but may not be durable. The removal is then not
       // cancelled: a checkpoint would list the log again, and the next boot would fail if its directory is
       // gone.
       if (logs_.poisoned()) return done.error();
@@ -221,8 +227,8 @@ Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport&
   return true;
 }
 
-// The rename is synced before a waiting writer can recreate the log, so that a crash cannot restore the old
-// directory in place of the new one.
+// Renames an empty log's directory to `q<id>.dead`, for deletion. The rename is synced before a waiting
+// writer can recreate the log, so that a crash cannot restore the old directory in place of the new one.
 Status ReclamationImpl::rename_to_dead(Log& log) {
   INVARIANT(is_per_queue(log.id()), "the shared log {} is removed", log.id().value);
   INVARIANT(log.active_file().empty, "log {} is removed with {} bytes", log.id().value,
@@ -249,8 +255,8 @@ Status ReclamationImpl::rename_to_dead(Log& log) {
   return {};
 }
 
-// Once a log is removed, the remaining logs no longer cover every entry from index 1. The marker file makes a
-// boot without a store fail instead of replaying an incomplete history.
+// Writes the file REMOVED. Once a log is removed, the remaining logs no longer cover every entry from index
+// 1. The file makes a boot without a checkpoint fail instead of replaying an incomplete history.
 Status ReclamationImpl::write_removal_marker() {
   if (marker_written_) return {};
   SharedState& shared = logs_.shared();
@@ -269,7 +275,7 @@ void ReclamationImpl::sweep(LogId log) {
     shared.log.info("log_removed", {{"log", log.value}});
     return;
   }
-  // The next boot deletes the directory.
+  // A warning is enough, because the next boot deletes the removed log's directory.
   shared.log.warn("log_cleanup_failed", {{"log", log.value}, {"error", done.error().what}});
 }
 

@@ -24,7 +24,8 @@ Error boot_error(fmt::format_string<Values...> format, Values&&... values) {
 
 struct FoundFile;
 
-// The location of a problem, and the kind that `queenctl data verify` reports for it.
+// The file and byte at which damage was found, and the kind of finding that `queenctl data verify` reports
+// for it.
 struct DamageLocation {
   FindingKind kind{};
   std::string path;
@@ -38,7 +39,7 @@ class DamagePolicy {
   virtual Status damage(const DamageLocation& location, Error error) = 0;
   // Returns whether to also scan the files that a boot skips: checkpointed sealed files with a valid index.
   virtual bool scans_all_files() const { return false; }
-  // Called for each valid record, in file order.
+  // Called for each valid record that the scan of a log finds, in file order.
   virtual void record(LogId, const FoundFile&, std::uint64_t /*position*/, const ScanResult&) {}
   // Called after a sealed file is scanned. `damaged` is set if part of it was unreadable.
   virtual void sealed_file(LogId, const FoundFile&, bool /*damaged*/) {}

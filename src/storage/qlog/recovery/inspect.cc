@@ -35,7 +35,8 @@ class Inspection {
   }
 
  private:
-  // A blank file was never used, or has lost all its contents. merge() reports the second kind as lost.
+  // A log file is `blank` if it was never used, or has lost all its contents. merge() reports the second kind
+  // as lost.
   enum class FileUse : std::uint8_t { in_use, blank };
 
   std::string path_of(std::uint32_t file_id) const {
@@ -62,7 +63,8 @@ class Inspection {
     }
     std::ranges::sort(image_.files, {}, &FoundFile::id);
 
-    // An index has no record file if reclamation was interrupted between the two unlinks.
+    // An index file has no log file if reclamation was interrupted between unlinking the two. Mark such
+    // indexes for removal.
     for (const auto id : indexes_)
       if (!std::ranges::binary_search(image_.files, id, {}, &FoundFile::id)) mark_index_leftover(id);
     return {};
@@ -70,7 +72,8 @@ class Inspection {
 
   void mark_index_leftover(std::uint32_t id) { image_.leftovers.push_back(fmt::format("r{:08}.qidx", id)); }
 
-  // Reads all file headers, and marks the files that were never used or have lost everything as leftovers.
+  // Reads the headers of all files of the log, and marks for removal the files that were never used or have
+  // lost all their contents.
   Status read_headers() {
     std::uint64_t before = 1;
     std::vector<std::uint32_t> blank;
@@ -95,8 +98,8 @@ class Inspection {
 
     std::erase_if(image_.files, [&](const FoundFile& file) { return lists_file(blank, file.id); });
 
-    // The first seq in the header of an empty file may be torn. Such a file takes the first seq of the next
-    // file, which is a correct bound because the file has no records.
+    // A crash may have torn the first entry index (`first_seq`) in the header of an empty file. Such a file
+    // takes the value of the next file, which is a correct bound because the file has no records.
     std::uint64_t next = kUnusedFirstSeq - 1;
     for (auto& file : std::views::reverse(image_.files))
       next = file.first_seq = file.first_seq == kUnusedFirstSeq ? next : file.first_seq;
@@ -113,12 +116,14 @@ class Inspection {
                       field);
   }
 
-  // Called only for files without a usable header, so that a normal boot does not pay for the lookup.
+  // Returns whether the manifest (the list of files newer than the checkpoint) has the file. Called only for
+  // files without a usable header, so that a normal boot does not pay for the lookup.
   Result<bool> in_manifest(std::uint32_t id) const {
     return is_in_manifest(context_.disk, context_.options.directory, {image_.id, id});
   }
 
-  // Decides about a file whose header does not decode. `damage` names the invalid field.
+  // Decides whether a file whose header does not decode is merely blank, or is damaged, which is an error.
+  // `damage` names the invalid field.
   Result<FileUse> accept_blank(const FoundFile& file, disk::File& opened, bool newest,
                                std::string_view damage) {
     // Records are written only after the header is synced, so a zeroed header followed by data is damage.
@@ -126,8 +131,9 @@ class Inspection {
     if (!data_at) return data_at.error();
     if (*data_at && file.bytes >= kFileHeaderBytes) return header_damaged(file.id, damage);
 
-    // A crash during its creation leaves the newest file without a header. An older file is accepted only if
-    // the manifest lists it, because merge() then reports it as lost.
+    // A crash during its creation leaves the newest file without a header. An older file without one is
+    // accepted only if the manifest (the list of files newer than the checkpoint) has it, because merge()
+    // then reports it as lost.
     Result<bool> accepted = newest && !listed(file.id);
     if (!newest && is_after_checkpoint(context_.durable, image_.id, file.id)) accepted = in_manifest(file.id);
     if (!accepted) return accepted.error();
@@ -143,14 +149,16 @@ class Inspection {
     const bool v2 = header.version == FileVersion::v2;
     const bool empty = file.bytes == kFileHeaderBytes;
     const bool lacks_first_seq = header.first_seq == kUnusedFirstSeq;
-    // A torn header reads like that of a precreated file, but a precreated file is not in the manifest.
+    // A header that lacks its first entry index was either torn by a crash, or belongs to a file that was
+    // created in advance and never used. Only a used file is in the manifest.
     if (lacks_first_seq && (empty || !v2) && newest && !listed(file.id)) {
       const auto used = in_manifest(file.id);
       if (!used) return used.error();
       if (!*used) return FileUse::blank;
     }
 
-    // The first seq is overwritten only while a file is empty, so only then can a crash have torn it.
+    // The first entry index in a header is overwritten only while the file is empty, so only then can a crash
+    // have torn it.
     const bool may_be_torn = v2 && empty;
     if ((lacks_first_seq && !may_be_torn) || header.first_seq == 0)
       return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header.first_seq));
@@ -203,7 +211,8 @@ class Inspection {
                    image_.id.value, path_of(file.id), seq, position, before, before_at));
   }
 
-  // Processes one valid record. Seqs must not decrease, and an entry part must be the last record of its seq.
+  // Processes one valid record of the log. Entry indexes (seqs) must not decrease, and an entry's own record
+  // or stub must come after its message records.
   Status process_record(FoundFile& file, const ScanResult& found, std::uint64_t position) {
     const Record& record = found.record;
     const bool padding = record.kind == RecordKind::padding;
@@ -259,7 +268,8 @@ class Inspection {
     counted = position;
   }
 
-  // A boot does not scan a file that has a valid index and no seq above the durable index.
+  // Inspects sealed file number `i` of the log. A boot does not scan the records of a file that has a valid
+  // index and no entry after the checkpoint.
   Status inspect_sealed(std::size_t i) {
     FoundFile& file = image_.files[i];
     const FoundFile& next = image_.files[i + 1];
@@ -313,10 +323,10 @@ class Inspection {
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // Returns whether the unreadable bytes from `position` on can hold only records above `seq`, which is at
-  // least the checkpoint's index. That requires that the log has already reached the tail that the checkpoint
-  // recorded, and that no valid record up to `seq` follows. merge() notices missing entries above the
-  // checkpoint.
+  // Returns whether the unreadable bytes from `position` on can hold only entries after index `seq`, which is
+  // at least the checkpoint's index. For that, the records before them must reach the last entry that the
+  // checkpoint recorded for this log, and no valid record up to `seq` may follow. merge() notices missing
+  // entries after the checkpoint.
   Result<bool> only_later_records(const FoundFile& file, disk::File& opened, std::uint64_t position,
                                   std::uint64_t seq) const {
     const auto tail = context_.durable.tails.find(image_.id);
@@ -328,9 +338,10 @@ class Inspection {
     return !earlier->has_value();
   }
 
-  // Returns whether the end of a sealed file may be unreadable, because it is about to be removed. That is so
-  // after a crash during a truncation, and if synced entries may be cut. After a truncation, `highest_seq` is
-  // raised so that merge() still requires every entry before the truncation to be complete.
+  // Returns whether unreadable bytes at the end of a sealed file are acceptable, because they are about to be
+  // truncated. That is so after a crash during a truncation, and if this replica may discard synced entries.
+  // In the first case `highest_seq` is raised, so that merge() still requires every entry before the
+  // truncation to be complete.
   Result<bool> accept_unreadable_end(FoundFile& file, const FoundFile& next, disk::File& opened,
                                      std::uint64_t position) {
     if (next.first_seq > context_.drop_from) {
@@ -351,7 +362,8 @@ class Inspection {
     return true;
   }
 
-  // Reports damage in a sealed file. If the policy continues, returns the next valid record.
+  // Reports damage in a sealed file. If the DamagePolicy lets the scan continue, returns the next valid
+  // record.
   Result<std::optional<ValidRecord>> skip_damage(const FoundFile& file, disk::File& opened,
                                                  std::uint64_t position, std::uint64_t seq_max) const {
     Error error = boot_error(
@@ -406,9 +418,9 @@ class Inspection {
     return {};
   }
 
-  // Examines the bytes after `end`, where the valid records of the active file stop. They may be cut as a
-  // torn tail only if they contain no valid record at or below the durable index. If they contain one, this
-  // reports damage and, if the policy continues, returns that record.
+  // Examines the bytes after `end`, where the valid records of the active file stop. They may be truncated as
+  // a torn write only if they contain no valid record of a checkpointed entry. If they contain one, this
+  // reports damage and, if the DamagePolicy lets the scan continue, returns that record.
   Result<std::optional<ValidRecord>> check_tail(const FoundFile& file, disk::File& opened,
                                                 std::uint64_t end) {
     const std::uint64_t durable = context_.durable.durable_index;
@@ -446,8 +458,9 @@ class Inspection {
   const InspectContext& context_;
   LogImage image_;
   std::vector<std::uint32_t> indexes_;  // ids of the files that have an index
-  std::vector<SeqStart> starts_;        // for the file being scanned
-  bool boot_scans_ = true;              // whether a boot would scan the current sealed file
+  std::vector<SeqStart> starts_;        // the byte at which each entry begins in the file being scanned
+  // False if the current sealed file is scanned only for verification, not by a boot.
+  bool boot_scans_ = true;
   std::uint64_t last_seq_ = 0, last_position_ = 0;
   bool last_is_part_ = false;
 };

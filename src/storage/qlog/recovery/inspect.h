@@ -36,15 +36,16 @@
 
 namespace queen::qlog::detail {
 
-// The location of an entry part, and the fields on which all parts of an entry must agree.
+// An entry's record or stub in one log (a *part*): its location, and the fields that must be the same in all
+// logs that the entry was written to.
 struct EntryPart {
   std::uint64_t seq = 0;
   LogId log;
   std::uint32_t file_id = 0;
   std::uint32_t bytes = 0;  // total size of the record
   std::uint64_t position = 0;
-  bool whole = false;                  // the entry record itself, and not a stub
-  std::uint64_t copies = 0, term = 0;  // `copies` is the number of parts that the entry has
+  bool whole = false;                  // this is the full entry record, and not a stub with its checksum
+  std::uint64_t copies = 0, term = 0;  // how many logs the entry was written to, and its Raft term
   std::int64_t now_us = 0;
   std::uint64_t xxh3 = 0;         // checksum of the encoded entry
   std::uint32_t entry_bytes = 0;  // size of the encoded entry
@@ -58,47 +59,52 @@ struct MessageKey {
 struct FoundFile {
   std::uint32_t id = 0;
   std::uint64_t first_seq = 0;
-  std::uint64_t bytes = 0;                             // size on disk
-  std::uint64_t highest_seq = 0;                       // 0 if the file was not scanned
-  bool index_missing = false;                          // a sealed file whose index must be rebuilt
-  bool header_damaged = false;                         // first_seq is a guess; only set during verification
-  std::optional<std::uint64_t> cut_at = std::nullopt;  // the byte at which a requested truncation cuts it
+  std::uint64_t bytes = 0;        // size on disk
+  std::uint64_t highest_seq = 0;  // highest entry index in the file; 0 if the file was not scanned
+  bool index_missing = false;     // a sealed file whose index must be rebuilt
+  bool header_damaged = false;    // if set, `first_seq` is a guess; only offline verification sets it
+  // The byte at which a requested truncation of the logs ends this file, if it shortens the file.
+  std::optional<std::uint64_t> cut_at = std::nullopt;
   FileVersion version = FileVersion::v2;
-  std::uint64_t sealed_bytes = 0;  // see FileHeader
+  // The length that the header recorded when the file was sealed; 0 = unknown.
+  std::uint64_t sealed_bytes = 0;
 };
 
 struct SeqStart {
   std::uint64_t seq = 0, position = 0;
 };
 
-// What the inspection has found in one log.
+// What recovery's read-only scan has found in one log.
 struct LogImage {
   LogId id;
-  std::vector<FoundFile> files;         // ascending; the last one is active
-  std::vector<std::uint32_t> unlisted;  // absent from the checkpoint's list, but below its highest id
-  std::vector<std::pair<std::uint32_t, std::uint32_t>> directories;  // file id ranges of directory files
-  std::vector<std::string> leftovers;       // names to remove, files without a header included
-  std::uint64_t active_end = 0;             // end of the active file's valid records
-  std::int64_t active_since_us = 0;         // time of the active file's first record; 0 = none
-  std::vector<IndexRecord> active_records;  // in file order
+  std::vector<FoundFile> files;  // by ascending id; the last one is the active file
+  // Ids of the files that the checkpoint does not list, although it lists a newer one.
+  std::vector<std::uint32_t> unlisted;
+  // The first and last file id that each directory file (an index over many log files) covers.
+  std::vector<std::pair<std::uint32_t, std::uint32_t>> directories;
+  std::vector<std::string> leftovers;  // names of unneeded files to remove, including those without a header
+  std::uint64_t active_end = 0;        // end of the active file's valid records
+  std::int64_t active_since_us = 0;    // time of the active file's first record; 0 = none
+  std::vector<IndexRecord> active_records;  // the message records of the active file, in file order
   SeqPoints active_points;
-  std::vector<SeqStart> active_starts;  // where each seq above the durable index starts
-  std::vector<EntryPart> parts;         // above the durable index, ascending
-  std::vector<MessageKey> messages;     // above the durable index
+  std::vector<SeqStart> active_starts;  // where each entry after the checkpoint starts in the active file
+  std::vector<EntryPart> parts;         // entry records and stubs after the checkpoint, by ascending index
+  std::vector<MessageKey> messages;     // the message records of the entries after the checkpoint
   std::uint64_t highest_seq = 0;
-  // The log does not end before any of its records with a seq up to this one.
+  // The log reaches this entry index: no record of this or an earlier entry is missing from its end.
   std::uint64_t complete_seq = 0;
   // What the log shows about how far it had been written and synced. This includes the valid records that
   // follow unreadable bytes, although they are not kept.
   struct Evidence {
-    std::uint64_t last_part_seq = 0;  // the highest entry that has a part in the log
-    std::uint64_t synced_seq = 0;     // the entries up to here had been synced
-    bool lost_synced = false;         // bytes that had been synced are unreadable or missing
-    std::string unreadable;           // where the active file is unreadable, for error messages; or empty
+    std::uint64_t last_part_seq = 0;  // the highest entry index that has an entry record or stub in the log
+    // The log's records prove that the entries up to this index had been synced.
+    std::uint64_t synced_seq = 0;
+    bool lost_synced = false;  // bytes that had been synced are unreadable or missing
+    std::string unreadable;    // where the active file is unreadable, for error messages; or empty
   } evidence;
 };
 
-// Counts and reports progress, one line every 5 s. Thread-safe.
+// Counts the bytes and entries that recovery has processed, and logs them every 5 s. Thread-safe.
 class Progress {
  public:
   Progress(Clock* clock, Logger log) : clock_(clock), log_(std::move(log)) {
@@ -118,7 +124,7 @@ class Progress {
  private:
   void log_if_due(const char* event);
 
-  Clock* clock_;  // nullptr disables logging
+  Clock* clock_;  // if null, no progress is logged
   std::atomic<std::uint64_t> bytes_{0}, logs_{0}, entries_{0};
   Mutex mutex_;
   std::int64_t last_us_ GUARDED_BY(mutex_) = 0;
@@ -127,8 +133,8 @@ class Progress {
 
 inline constexpr std::uint64_t kNoTruncation = std::numeric_limits<std::uint64_t>::max();
 
-// Returns the first index of the pending truncation, or kNoTruncation. Errors: corrupt (the marker is
-// damaged, or would remove checkpointed entries), unavailable.
+// Returns the first entry index that an unfinished truncation is to remove, or kNoTruncation. Errors: corrupt
+// (the file that records the truncation is damaged, or would remove checkpointed entries), unavailable.
 Result<std::uint64_t> read_truncation(disk::Disk& disk, const std::string& root, const DurableState& durable);
 
 struct InspectContext {
@@ -137,17 +143,18 @@ struct InspectContext {
   const DurableState& durable;
   Progress& progress;
   DamagePolicy& policy;
-  std::uint64_t drop_from = kNoTruncation;  // from read_truncation()
-  bool may_cut_synced = false;              // see Options
+  std::uint64_t drop_from = kNoTruncation;  // first entry that an unfinished truncation removes
+  bool may_cut_synced = false;              // damaged entries may be truncated even if they had been synced
 };
 
-// Converts a valid entry record or stub to an EntryPart.
+// Returns the location and the identifying fields of a valid entry record, or of a stub that stands for one.
 EntryPart part_of(const ScanResult& found, LogId log, std::uint32_t file_id, std::uint64_t position);
 
 // Returns whether the file is newer than all that the checkpoint lists for its log.
 bool is_after_checkpoint(const DurableState& durable, LogId log, std::uint32_t file_id);
 
-// Errors: corrupt (a damaged record or header, seqs out of order, a missing file), unavailable.
+// Scans one log for recovery, without modifying it. Errors: corrupt (a damaged record or header, entries out
+// of order, a missing file), unavailable.
 Result<LogImage> inspect_log(const InspectContext& context, LogId log);
 
 }  // namespace queen::qlog::detail

@@ -13,8 +13,9 @@ Status link_required(disk::Disk& disk, const std::string& from, const std::strin
   return linked;
 }
 
-// Files above the last listed one hold only later entries. Unlisted files below it are included for as long
-// as they exist, because only reclamation decides that they have no live records.
+// Hard-links the files of one log that the checkpoint needs. Files after the last one in `listed` hold only
+// later entries, and are left out. Older files that are not in `listed` are linked if they still exist,
+// because only reclamation decides that they have no live records.
 Status link_log_files(disk::Disk& disk, const std::string& from, const std::string& to, LogId log,
                       const std::vector<std::uint32_t>& listed) {
   if (auto made = disk.make_dirs(detail::log_directory(to, log)); !made) return made;
@@ -39,8 +40,8 @@ Status link_logs(disk::Disk& disk, const std::string& from, const std::string& t
   if (auto made = disk.make_dirs(to); !made) return made;
   for (const char* name : {"/LANES", "/SHARDS"})
     if (auto linked = link_required(disk, from + name, to + name); !linked) return linked;
-  // The links leave out the logs that await their removal, so `to` needs the REMOVED marker even if `from`
-  // has none yet.
+  // Logs that are about to be removed are not linked. So `to` needs the file REMOVED, which says that the
+  // history is incomplete, even if `from` has none yet.
   if (const auto marker = disk.open(detail::removal_marker_path(to), disk::Open::create); !marker)
     return marker.error();
   for (const auto& [log, listed] : durable.files) {

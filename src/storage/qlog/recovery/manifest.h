@@ -14,15 +14,17 @@
 
 namespace queen::qlog::detail {
 
-// The generation of a FileKey is ignored. Thread-safe.
+// A durable list of the log files that no checkpoint lists yet, so that recovery notices if one is lost. The
+// `generation` of a FileKey is ignored. Thread-safe.
 class Manifest {
  public:
   explicit Manifest(SharedState& shared) : shared_(shared) {}
 
-  // Lists `files`, whose headers must already be durable. Durable on return. Errors: full, busy, unavailable.
+  // Durably adds `files` to the files that recovery expects to find. Their headers must already be durable.
+  // Errors: full, busy, unavailable.
   Status add(std::span<const FileKey> files);
-  // Unlists `files`. Durable on return, even if an earlier, interrupted call had already removed their names.
-  // Errors: unavailable.
+  // Takes `files` off the list of files that recovery expects to find. Durable on return, even if an earlier,
+  // interrupted call had already removed their names. Errors: unavailable.
   Status remove(std::span<const FileKey> files) const;
 
  private:
@@ -30,10 +32,11 @@ class Manifest {
   std::atomic<bool> directory_durable_{false};
 };
 
-// Returns nothing if there is no manifest. Errors: unavailable.
+// Returns the log files that the manifest tells recovery to expect, or none if there is no manifest. Errors:
+// unavailable.
 Result<std::vector<FileKey>> read_manifest(disk::Disk& disk, const std::string& root);
 
-// Errors: unavailable.
+// Returns whether the manifest tells recovery to expect `file`. Errors: unavailable.
 Result<bool> is_in_manifest(disk::Disk& disk, const std::string& root, const FileKey& file);
 
 }  // namespace queen::qlog::detail

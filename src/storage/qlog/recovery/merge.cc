@@ -50,7 +50,7 @@ ReplayEntry replay_of(const EntryPart& part) {
           .bytes = part.bytes};
 }
 
-// The entry parts and message keys of all logs, sorted by entry index.
+// The entry records, stubs and message keys that recovery found in all logs, sorted by entry index.
 struct Collected {
   std::vector<EntryPart> parts;
   std::vector<MessageKey> messages;
@@ -63,7 +63,7 @@ struct Collected {
     std::ranges::sort(parts, {}, [](const EntryPart& part) { return std::tie(part.seq, part.log); });
     std::ranges::sort(messages);
   }
-  // Returns the parts of the entry whose first part is at position `from`.
+  // Returns the records that one entry has in its logs (its parts), which begin at `parts[from]`.
   Parts at(std::size_t from) const {
     std::size_t to = from;
     while (to < parts.size() && parts[to].seq == parts[from].seq) ++to;
@@ -76,13 +76,14 @@ struct Collected {
   }
 };
 
-// Returns whether the entry that `parts` belong to has all of its parts and message records.
+// Returns whether an entry is complete: `parts` has its record or stub from every log that it was written to,
+// and all of its message records were found.
 Result<bool> complete(const Collected& all, Parts parts, const AppendsOf& appends_of,
                       const ReadEntry& read_entry, DamagePolicy& policy) {
   if (auto done = check_parts(parts, policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
   if (parts.size() < parts.front().copies) return false;
-  if (whole == nullptr) return true;  // already reported by check_parts()
+  if (whole == nullptr) return true;  // only stubs were found; check_parts() has reported that as damage
 
   const auto entry = read_entry(replay_of(*whole));
   if (!entry) return entry.error();
@@ -110,7 +111,8 @@ Status find_lost_files(const InspectContext& context, const std::vector<LogImage
   return {};
 }
 
-// Sets `merged.synced` and `merged.entries_truncated` from what all logs show.
+// Works out from all logs up to which entry they are known to have been synced (`merged.synced`), and how
+// many entries a truncation discards (`merged.entries_truncated`).
 void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
   // Nothing tells which entries a lost file held, so assume that it held the first missing entry, and that
   // the entry had been synced.
@@ -128,8 +130,8 @@ void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
   merged.entries_truncated = last < merged.truncate_from ? 0 : last - merged.truncate_from + 1;
 }
 
-// Reports that the first incomplete entry had been synced, and names the evidence: a lost file, a sealed file
-// that holds this or a later entry, or what the remaining records and seals show.
+// Reports as damage that the first incomplete entry had been synced, and names the evidence: a lost file, a
+// sealed file that holds this or a later entry, or what the remaining records and file headers show.
 Status report_synced_loss(const InspectContext& context, const std::vector<LogImage>& images,
                           const Merged& merged) {
   const std::uint64_t first = merged.truncate_from;
@@ -193,8 +195,8 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
   for (const auto& image : images) {
     const auto missing = missing_file(image);
     if (!missing || image.highest_seq < merged.truncate_from) continue;
-    // A missing file that the manifest still lists was lost and not reclaimed. report_synced_loss() reports
-    // it.
+    // A missing file that the manifest still expects was lost, and not unlinked by reclamation.
+    // report_synced_loss() reports it.
     if (std::ranges::count(merged.lost_files, FileKey{image.id, *missing}) > 0) continue;
     auto done = policy.damage(
         {FindingKind::short_log, {}, {}},

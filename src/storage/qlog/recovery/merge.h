@@ -32,29 +32,32 @@ struct ReplayEntry {
 };
 
 struct Merged {
-  std::uint64_t truncate_from = 0;  // the first index to discard
+  std::uint64_t truncate_from = 0;  // the first entry index that recovery discards
   std::uint64_t entries_truncated = 0;
   std::uint64_t synced = 0;  // the logs prove that the entries up to here had been synced
   std::vector<ReplayEntry> replay;
-  std::map<LogId, std::uint64_t> tails;  // last entry to replay that has a part in the log
-  // The files that the manifest lists, but that are missing or have no header. A lost file is newer than
-  // those that the checkpoint lists for its log, so its entries are gone. For a stale file the checkpoint's
-  // list is authoritative, and only the name in the manifest is left over.
+  std::map<LogId, std::uint64_t> tails;  // for each log, the last entry to replay that was written to it
+  // The files that the manifest expects, but that are missing or have no header. A lost file is newer than
+  // those that the checkpoint lists for its log, so its entries are gone. A stale file is older, so the
+  // checkpoint decides whether it must exist, and only its name in the manifest is left over.
   std::vector<FileKey> lost_files, stale_files;
 };
 
-// Reads one record. Errors: corrupt, unavailable.
+// Reads the record of an entry to replay from its log file. Errors: corrupt, unavailable.
 using ReadEntry = std::function<Result<RecoveredEntry>(const ReplayEntry&)>;
 
-// Checks that every log in the checkpoint exists and extends at least to its recorded tail.
+// Checks that every log in the checkpoint exists, and reaches at least the last entry that the checkpoint
+// recorded for it.
 Status check_durable_tails(const std::vector<LogImage>& images, const DurableState& durable,
                            const std::string& directory, DamagePolicy& policy);
 
-// Checks that the parts of one entry are consistent. `parts` must not be empty.
+// Checks that the records and stubs that one entry has in different logs (`parts`, not empty) agree with each
+// other.
 Status check_parts(std::span<const EntryPart> parts, DamagePolicy& policy);
 
-// `images` must be in ascending order of their ids.
-// Errors: corrupt (inconsistent parts, an undecodable entry, or missing acknowledged data), unavailable.
+// Combines the scans of all logs to find the entries to replay and the first incomplete entry. `images` must
+// be in ascending order of their log ids. Errors: corrupt (an entry's records contradict each other, an entry
+// is undecodable, or acknowledged data is missing), unavailable.
 Result<Merged> merge(const InspectContext& context, const std::vector<LogImage>& images,
                      const AppendsOf& appends_of, const ReadEntry& read_entry);
 

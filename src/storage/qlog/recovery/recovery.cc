@@ -1,14 +1,16 @@
 // Recovery: QueueLogs::open() decides which entries have survived a crash, and removes the rest.
 //
-// An entry has a part in every log that it touches, and each log is synced separately. A crash can therefore
-// leave the newest entries in some logs and not in others, or half written. A failing disk can leave the same
-// traces in entries that were acknowledged long ago. The first kind must be removed; removing the second kind
-// would silently lose data.
+// An entry has a *part*, its record or a stub of it, in every log that it touches, and each log is synced
+// separately. A crash can therefore leave the newest entries in some logs and not in others, or half written.
+// A failing disk can leave the same traces in entries that were acknowledged long ago. The first kind must be
+// removed; removing the second kind would silently lose data.
 //
 // The store's checkpoint holds the effects of the entries up to its *durable index*, all of which had been
 // synced. The rule for the later entries is: keep them in order up to the first one that is incomplete, and
 // remove that entry and all later ones from every log. The caller replays the kept entries on the checkpoint.
-// An entry is complete if all of its parts and message records are present, with valid checksums.
+// An entry is complete if all of its parts and message records are present, with valid checksums. Each part
+// states how many parts the entry has, and the entry lists its message records. A complete entry may still be
+// only in the page cache, so what is kept is synced before it is replayed.
 //
 //   entry     10  |  11    12    13    14        The checkpoint includes 10. Entry 13 has two parts, but
 //   log A     10  |  11          13    14        only one is intact. 11 and 12 are replayed; 13 and 14
@@ -16,7 +18,9 @@
 //
 // No crash loses an acknowledged entry. An entry is acknowledged only when it and all earlier entries are
 // synced in all of their logs (write/group_commit.cc), and a crash harms only unsynced bytes. So the first
-// incomplete entry was never acknowledged, and neither was any later one.
+// incomplete entry was never acknowledged, and neither was any later one. Writes are not aligned to sectors,
+// so this assumes that an interrupted write leaves the other bytes of its sector intact. A disk that does not
+// ensure that causes damage.
 //
 // Damage breaks that argument, so recovery first looks for proof that what is missing had been synced:
 //
@@ -26,7 +30,8 @@
 // - Each part names the last entry that was synced when the part was written. If 14 above names 13, then 13
 //   was damaged after its sync.
 // - A file is sealed only when its entries are synced in all logs, and its header then records its length.
-// - The manifest lists the files that are newer than the checkpoint, so a file that has vanished is noticed.
+// - The *manifest*, a list kept outside the logs, names the files that are newer than the checkpoint, so a
+//   file that has vanished is noticed.
 //
 // With any such proof, open() fails, names the damage and has changed nothing. It never skips a bad record to
 // keep later entries, because those were planned on top of the lost one. Only a replica in a cluster may cut
@@ -36,9 +41,9 @@
 // If the checkpoint covers a sealed file and its index is valid, a boot reads only the file's header. Damage
 // to its records is found by the checksums when they are read or scrubbed; it never causes a cut.
 //
-// One case cannot be decided. Nothing on disk proves that the last groups were synced, so damage to them
-// looks like a torn write and is cut like one. For that reason every cut is logged and copied to
-// Options::cut_directory, and a replica qualifies its vote after any cut.
+// One case cannot be decided. The newest synced entries have no later part that names them, so there may
+// be no proof of their sync. Damage to them then looks like a torn write and is cut like one. For that reason
+// every cut is logged and copied to Options::cut_directory, and a replica qualifies its vote after any cut.
 //
 // The phases are inspect.h (each log by itself), merge.h (all logs together) and truncate.h. Only the last
 // one writes. It removes nothing before the first incomplete entry, so a recovery that is interrupted keeps
@@ -61,7 +66,7 @@ namespace detail {
 namespace {
 
 struct Directory {
-  std::vector<LogId> logs;             // ascending
+  std::vector<LogId> logs;             // ids of the logs found on disk, ascending
   std::vector<std::string> dead;       // paths of the directories of removed logs
   std::vector<std::string> leftovers;  // paths of temporary files
 };
@@ -99,7 +104,7 @@ class Recovery {
     auto found = analyse(directory->logs, *drop_from, may_cut_synced);
     if (!found) return std::move(found).error();
 
-    // All checks have passed. The disk is modified only from here on.
+    // All checks of the logs have passed. Recovery modifies the disk only from here on.
     if (auto done = found->cuts_synced() ? request_cut(directory->logs, *found) : record_cut(*found); !done)
       return std::move(done).error();
     if (auto done = prepare_root(*directory); !done) return std::move(done).error();
@@ -146,8 +151,8 @@ class Recovery {
   }
 
   // Prepares the removal of damaged entries that had been synced. They can be in sealed files, which may be
-  // cut only under a truncation marker. So the logs are analysed again as if the marker existed, and then it
-  // is written.
+  // truncated only after a marker file records that intent. So the logs are analysed again as if the marker
+  // existed, and then it is written.
   Status request_cut(const std::vector<LogId>& logs, Analysis& found) {
     if (auto done = announce_cut(found.merged); !done) return done;
     auto requested = analyse(logs, found.merged.truncate_from, false);
@@ -157,8 +162,9 @@ class Recovery {
     return request_truncation(disk(), root(), EntryIndex{found.drop_from});
   }
 
-  // Returns the *base* of the cut: a stub with the index and term of the last entry that is kept. It tells a
-  // tail repair which entry the removed records follow. Returns no bytes if no repair will read the cut.
+  // Returns a record with the index and term of the last entry that recovery keeps. It is saved with the copy
+  // of the truncated bytes, so that a repair by the cluster knows which entry they follow. Returns no bytes
+  // if no repair will read the copy.
   Bytes base_of_cut(const Analysis& found) const {
     Record stub{.kind = RecordKind::entry_stub, .seq = found.merged.truncate_from - 1, .body = {}};
     Bytes bytes;
@@ -172,12 +178,13 @@ class Recovery {
     return bytes;
   }
 
-  // Copies the bytes that are about to be removed. If that fails, recovery fails only if a tail repair may
-  // need the copy. Otherwise the failure is logged, so that a node with a full volume can start.
+  // Saves a copy of the bytes that are about to be truncated. If that fails, recovery fails only if the
+  // cluster may need the copy to rebuild entries. Otherwise the failure is logged, so that a node with a full
+  // volume can start.
   Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts) {
     const Options& options = shared_->options;
-    // A cut without bytes is still kept if it has a base. Otherwise a repair would take an older cut for the
-    // most recent loss.
+    // Even if no bytes are truncated, save `base`, the index and term of the last entry kept. Otherwise a
+    // repair would take the copy from an earlier recovery for the most recent loss.
     const Bytes base = base_of_cut(found);
     if ((cuts.empty() && base.empty()) || options.cut_directory.empty()) return {};
 
@@ -197,7 +204,8 @@ class Recovery {
     return {};
   }
 
-  // If anything but zeros is about to be removed, tells the caller, keeps a copy and logs the loss.
+  // If recovery is about to truncate anything but zeros, calls Options::before_cut, saves a copy of the bytes
+  // and logs the loss.
   Status record_cut(const Analysis& found) {
     INVARIANT(found.merged.truncate_from <= found.drop_from,
               "entry {} is kept despite the truncation from {}", found.merged.truncate_from - 1,
@@ -205,8 +213,8 @@ class Recovery {
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
 
-    // A log can be ahead without having bytes to cut: the first seq in a file's header shows that the entries
-    // before it were written.
+    // Entries can be lost although there are no bytes to truncate: the first entry index in a file's header
+    // shows that the entries before it were written.
     const auto is_ahead = [&](const LogImage& image) {
       return image.highest_seq >= found.merged.truncate_from;
     };
@@ -221,8 +229,8 @@ class Recovery {
     return {};
   }
 
-  // Removes the missing files from the manifest. This must follow the cut: after a crash in between, the
-  // manifest must still prove that a file was lost.
+  // Removes the missing files from the manifest, the list of files that recovery expects. This must follow
+  // the truncation of the logs: after a crash in between, the manifest must still prove that a file was lost.
   Status prune_manifest(const Merged& merged) {
     std::vector<FileKey> files = merged.lost_files;
     files.insert(files.end(), merged.stale_files.begin(), merged.stale_files.end());
@@ -244,7 +252,7 @@ class Recovery {
     return found;
   }
 
-  // The layout stored in the directory overrides the settings.
+  // Determines how queues are mapped to logs. The mapping stored in the directory overrides the settings.
   Status resolve_layout(const Directory& directory) {
     const bool has_logs = std::ranges::any_of(directory.logs, [](LogId log) { return log != kSystemLog; });
     const auto found = read_layout(disk(), root(), has_logs ? HasLogs::yes : HasLogs::no, durable_.layout);
@@ -311,7 +319,7 @@ class Recovery {
     if (auto done = disk().make_dirs(root()); !done) return done;
     if (auto done = disk().sync_dir(disk::parent_directory(root())); !done) return done;
 
-    // A leftover may be gone already: writing a truncation marker reuses the temporary file of an earlier
+    // A temporary file may be gone already: recording a truncation reuses the temporary file of an earlier
     // attempt.
     for (const auto& path : directory.leftovers)
       if (auto done = remove_if_exists(disk(), path); !done) return done;

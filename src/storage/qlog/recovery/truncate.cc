@@ -19,8 +19,9 @@ Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& 
   return cut_file(**file, found, role, end, truncate_from);
 }
 
-// Cuts the files from the oldest to the newest. The first seq in a file's header bounds the seqs of the file
-// before it, so it may be lowered only once that earlier file is durably cut.
+// Truncates a log's sealed files from the oldest to the newest. The first entry index in a file's header
+// bounds the entries of the file before it, so it may be lowered only once that earlier file is durably
+// truncated.
 Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& image,
                         std::uint64_t truncate_from) {
   for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
@@ -40,7 +41,8 @@ Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& ima
   return {};
 }
 
-// A full volume is not an error here, because a missing index is rebuilt on first use.
+// Rebuilds the index of a sealed file. A full volume is not an error here, because a missing index is also
+// rebuilt on first use.
 Status write_missing_index(disk::Disk& disk, const std::string& root, LogId log, const FoundFile& file) {
   const auto opened = disk.open(record_file(root, log, file.id), disk::Open::read);
   if (!opened) return opened.error();
@@ -51,7 +53,8 @@ Status write_missing_index(disk::Disk& disk, const std::string& root, LogId log,
   return done;
 }
 
-// Maps the valid directory files. Removes damaged and overlapping ones; reclamation rebuilds them.
+// Memory-maps the log's valid directory files (indexes over many log files). Removes damaged and overlapping
+// ones, which are rebuilt in the background.
 SealedDirectories load_directories(disk::Disk& disk, const std::string& root, const LogImage& image) {
   auto ranges = image.directories;
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {
@@ -73,7 +76,8 @@ SealedDirectories load_directories(disk::Disk& disk, const std::string& root, co
   return good;
 }
 
-// Creates the directory for a new cut and returns its number. Removes the directories of the oldest cuts.
+// Creates a numbered directory for a copy of the bytes that this recovery truncates, and returns the number.
+// Removes the oldest such directories.
 Result<std::uint64_t> make_cut_directory(disk::Disk& disk, const Options& options) {
   const std::string& parent = options.cut_directory;
   if (auto made = disk.make_dirs(parent); !made) return std::move(made).error();
@@ -143,7 +147,8 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   state.active.points = std::move(image.active_points);
   state.active.points.truncate(state.active.length);
 
-  // The sealed files are visited newest first, because each one's seqs end before the first seq of the next.
+  // Visit the sealed files newest first, because the highest entry index of each is derived from the first
+  // index of the next.
   image.files.pop_back();
   std::uint64_t next_first_seq = state.active.first_seq;
   for (auto file = image.files.rbegin(); file != image.files.rend(); ++file) {
@@ -175,8 +180,8 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
-  // Sync even if nothing was cut: the records that recovery found may exist only in the page cache. The
-  // header is changed only after this sync, because recovery accepts a torn first seq only in an empty file.
+  // Sync even if nothing was truncated: the records that recovery found may exist only in the page cache. The
+  // header is changed only after this sync, because recovery accepts a torn header only in an empty file.
   if (auto done = file.sync(); !done) return done;
 
   const auto before = read_file_header(file);
@@ -186,7 +191,8 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
   if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes == seal)
     return {};
 
-  // Truncated indexes are reused, so the header's first seq must not exceed the next index.
+  // The indexes of truncated entries are used again, so the first entry index in the header must not exceed
+  // that of the next entry.
   header.first_seq = std::min(found.first_seq, truncate_from);
   header.sealed_bytes = seal;
   if (auto done = file.pwrite(0, encode_file_header(header)); !done) return done;
@@ -255,8 +261,8 @@ Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                       directory + "/" + cut_name({cut.log, cut.file_id, cut.begin}));
   if (done) return number;
 
-  // Remove the incomplete copy. Only the newest cuts are kept, so repeated failures would push out the good
-  // ones.
+  // Remove the incomplete copy of the truncated bytes. Only the newest copies are kept, so repeated failures
+  // would push out the good ones.
   ignore(sweep_dead(disk, directory), "the failure above is the one to report");
   return std::move(done).error();
 }

@@ -14,28 +14,30 @@
 
 namespace queen::qlog::detail {
 
-// Removes leftovers, truncates the records with a seq of `truncate_from` or above, rebuilds missing indexes
-// and syncs the result. Idempotent, so a crash at any step is safe. Errors: unavailable, full.
+// Removes a log's temporary and unused files, truncates its records from entry `truncate_from` on, rebuilds
+// missing indexes and syncs the result. Idempotent, so a crash at any step is safe. Errors: unavailable,
+// full.
 Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage image,
                             std::uint64_t truncate_from);
 
-// Returns where the records of the active file with a seq of `truncate_from` or above begin.
+// Returns the byte at which to truncate the active file in order to remove the entries from `truncate_from`
+// on.
 std::uint64_t active_end_below(const LogImage& image, std::uint64_t truncate_from);
 
 enum class FileRole : std::uint8_t { sealed, active };
 
-// Cuts `file` to `end` bytes, lowers the first seq in its header to at most `truncate_from`, and syncs it.
-// `found` describes the file before the cut. The header of an active file loses any sealed length. Errors:
-// unavailable, full.
+// Truncates `file` to `end` bytes, lowers the first entry index in its header to at most `truncate_from`, and
+// syncs it. `found` describes the file before the truncation. For an active file, any final length in the
+// header is cleared. Errors: unavailable, full.
 Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::uint64_t end,
                 std::uint64_t truncate_from);
-// Removes the directory files that cover file `from_file_id` or a later one. Then syncs the log's directory,
-// which also makes earlier removals durable.
+// Removes the directory files (indexes over many log files) that cover file `from_file_id` or a later one.
+// Then syncs the log's file system directory, which also makes earlier removals durable.
 Status remove_directory_files(disk::Disk& disk, const std::string& root, LogId log,
                               std::uint32_t from_file_id);
 Status remove_if_exists(disk::Disk& disk, const std::string& path);
 
-// Deletes a directory `q<id>.dead`.
+// Deletes a directory and the files in it, such as the `q<id>.dead` of a removed log.
 Status sweep_dead(disk::Disk& disk, const std::string& directory);
 
 // The bytes that recovery is about to remove from the end of one file, without trailing zeros. Never empty.
@@ -51,12 +53,13 @@ Result<std::vector<CutBytes>> find_cut_bytes(disk::Disk& disk, const std::string
                                              std::uint64_t truncate_from);
 
 inline constexpr std::size_t kCutsKept = 16;
-// Durably copies `cuts`, and `base` unless it is empty, to a new numbered directory in
-// Options::cut_directory, and returns that number. At least the newest kCutsKept directories are kept.
-// Errors, after which the new directory is removed: full, busy, unavailable.
+// Durably copies the byte ranges that recovery is about to truncate (`cuts`), and `base` unless it is empty,
+// to a new numbered directory in Options::cut_directory, and returns that number. At least the newest
+// kCutsKept directories are kept. Errors, after which the new directory is removed: full, busy, unavailable.
 Result<std::uint64_t> keep_cut_bytes(disk::Disk& disk, const Options& options,
                                      const std::vector<CutBytes>& cuts, const Bytes& base);
-// Logs a warning for each of `cuts`. `kept` is the result of keep_cut_bytes().
+// Logs a warning for each byte range that recovery truncates. `kept` is the number of the directory that has
+// a copy of them, or the reason why there is none.
 void log_cut_bytes(const Options& options, const std::vector<CutBytes>& cuts, const Merged& merged,
                    const Result<std::uint64_t>& kept, Logger& log);
 

@@ -24,7 +24,7 @@ Status request_truncation(disk::Disk& disk, const std::string& qlog_directory, E
 // unavailable.
 Result<std::optional<EntryIndex>> pending_truncation(disk::Disk& disk, const std::string& qlog_directory);
 
-// Removes the marker, if there is one. Durable on return.
+// Durably removes the file that records an unfinished truncation, if there is one.
 Status clear_truncation(disk::Disk& disk, const std::string& qlog_directory);
 
 }  // namespace queen::qlog

@@ -12,8 +12,9 @@ struct Candidate {
   BytesView bytes;
 };
 
-// Returns the leading records of `bytes` that are known to be committed. An entry part with the term that
-// this replica has at the same index vouches for all records before it, by the Log Matching property of Raft.
+// Returns the leading records of `bytes`, sent by another replica, that are known to be committed. An entry
+// whose term matches this replica's term at the same index vouches for all records before it, by the Log
+// Matching property of Raft.
 std::vector<Candidate> committed_records(const Hole& hole, BytesView bytes, EntryIndex committed,
                                          const std::function<std::uint64_t(EntryIndex)>& term_at) {
   std::vector<Candidate> records;
@@ -31,7 +32,8 @@ std::vector<Candidate> committed_records(const Hole& hole, BytesView bytes, Entr
   return records;
 }
 
-// Drops the records that the file has before and after the hole.
+// Drops the received records that the local file still has intact, before or after its damaged range
+// (`hole`).
 void keep_missing(const Hole& hole, std::vector<Candidate>& records) {
   const auto among = [](const std::vector<RecordKey>& keys) {
     return [&keys](const Candidate& each) { return std::ranges::count(keys, key_of(each.record)) > 0; };
@@ -42,16 +44,19 @@ void keep_missing(const Hole& hole, std::vector<Candidate>& records) {
 
 class Filling {
  public:
-  // `complete` says that the sender has every live record of the hole. Without that, padding could hide a
-  // lost message, so the records must fill the hole exactly.
+  // Lays out another replica's records to replace the damaged range `hole`. `complete` says that the sender
+  // has every live record of the range. Without that, padding could hide a lost message, so the records must
+  // fill the range exactly.
   Filling(const Hole& hole, bool complete)
       : hole_(hole), may_pad_(complete && hole.may_pad), seq_(hole.seq_before) {}
 
-  // Returns false if the record cannot be put where the file's index expects it.
+  // Appends a received record to the bytes that will replace the damaged range. Returns false if it cannot be
+  // put where the file's index expects it.
   bool add(const Candidate& candidate) {
     const Record& record = candidate.record;
     if (hole_.indexed) {
-      // A message record goes to its own slot in the index. An entry part must fit before the next slot.
+      // A message record goes to the byte position that the file's index has for it. An entry record or stub,
+      // which is not indexed, must fit before the next indexed record.
       const auto next = std::ranges::lower_bound(*hole_.indexed, position(), {}, &IndexRecord::position);
       const auto slot = std::find_if(next, hole_.indexed->end(), [&](const IndexRecord& at) {
         return record.is_part() || (at.pid == record.pid && at.base_offset == record.base_offset);
@@ -59,7 +64,7 @@ class Filling {
       const bool has_slot = slot != hole_.indexed->end();
       const std::uint64_t limit = has_slot ? slot->position : hole_.end.value_or(UINT64_MAX);
 
-      // A record that has no place in the file was reclaimed by this replica, and is skipped.
+      // Skip a received record for which the local file has no space: this replica had already reclaimed it.
       const bool has_place = record.is_part() ? position() + candidate.bytes.size() <= limit : has_slot;
       if (!has_place) return true;
       if (!record.is_part()) {
@@ -74,9 +79,9 @@ class Filling {
     return true;
   }
 
-  // Pads the rest of the hole, and returns whether the filling is valid. If the hole has no known end, the
-  // filling must end with the part of entry `last_seq` or with padding of that seq, so that recovery sees the
-  // log reach that entry.
+  // Pads the rest of the damaged range, and returns whether the replacement bytes are valid. If the range has
+  // no known end, they must end with the record of entry `last_seq` or with padding that has its index, so
+  // that recovery sees the log reach that entry.
   bool finish(bool intact) {
     if (hole_.end) return pad_to(*hole_.end, seq_);
     if (ends_with_part_ && seq_ == hole_.last_seq) return intact;
@@ -99,7 +104,7 @@ class Filling {
   const Hole& hole_;
   const bool may_pad_;
   Bytes bytes_;
-  std::uint64_t seq_;  // of the last record
+  std::uint64_t seq_;  // entry index of the last record added, or of the one before the damage
   bool ends_with_part_ = false;
 };
 

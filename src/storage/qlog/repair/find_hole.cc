@@ -20,8 +20,8 @@ class HoleSearch {
       : disk_(disk), root_(root), extent_(extent) {
     hole_.log = extent.log;
     hole_.path = record_file(root, extent.log, extent.file_id);
-    // Padding can change the positions of the restored records. The in-memory index of an open active file
-    // would not follow, so such a file gets no padding.
+    // A repair that inserts padding can change the positions of the restored records. The in-memory index of
+    // an open active file would not follow, so such a file gets no padding.
     hole_.may_pad = extent.sealed || extent.bytes == 0;
   }
 
@@ -34,7 +34,9 @@ class HoleSearch {
 
     const auto bounded = find_end();
     if (!bounded) return bounded.error();
-    if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();  // left to recovery
+    // Nothing shows that committed records are missing, and the logs are not open, so leave the file to
+    // recovery.
+    if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();
     if (!*bounded)
       return Error{Errc::busy, fmt::format("{} byte {}: the damaged records may not be committed yet",
                                            hole_.path, hole_.begin)};
@@ -88,8 +90,8 @@ class HoleSearch {
     }
   }
 
-  // Finds where the hole ends and the last seq that it may have held. Returns false if nothing shows that
-  // committed records are missing.
+  // Finds where the damaged range ends, and the last entry index that it may have held. Returns false if
+  // nothing shows that committed records are missing.
   Result<bool> find_end() {
     if (!marker_) {
       const auto last = last_marker(*hole_.file, readable_);
@@ -139,14 +141,16 @@ class HoleSearch {
   const std::string& root_;
   const FileExtent& extent_;
   Hole hole_;
-  std::uint64_t end_ = 0, readable_ = 0;  // where the records should end, and how much of that exists
-  std::uint64_t complete_seq_ = 0;        // as in LogImage, for the records before the hole
-  // The Stamp::marker that tells a real record behind the hole from bytes in a payload.
+  // The byte at which the file's records should end, and the smaller of that and the file's actual size.
+  std::uint64_t end_ = 0, readable_ = 0;
+  std::uint64_t complete_seq_ = 0;  // the last entry index that is complete before the damaged range
+  // The cluster's secret that ends every record. It tells a real record after the damaged range from bytes in
+  // a payload.
   std::optional<std::uint64_t> marker_;
 };
 
-// A policy that collects the paths of files with damaged records, and lets the inspection continue. Damage
-// that filling a hole cannot repair still stops it.
+// Collects the paths of the log files with damaged records, and lets the scan of the logs continue. Damage
+// that another replica's records cannot repair still stops the scan.
 class CollectSuspects final : public DamagePolicy {
  public:
   Status damage(const DamageLocation& location, Error error) override {

@@ -40,17 +40,17 @@ namespace queen::qlog {
 struct RecordKey {
   std::uint64_t seq = 0;
   bool part = false;
-  std::uint64_t pid = 0, base_offset = 0;  // 0 for an entry part
+  std::uint64_t pid = 0, base_offset = 0;  // the partition and first offset of a message record; otherwise 0
   bool operator==(const RecordKey&) const = default;
 };
 
-// What is known about a file apart from its contents.
+// What the search for damage knows about a log file apart from its contents.
 struct FileExtent {
   LogId log;
   std::uint32_t file_id = 0;
   bool sealed = false;
-  std::uint64_t bytes = 0;     // the file's records end here or later; 0 = unknown
-  std::uint64_t last_seq = 0;  // the file has no record with a higher seq
+  std::uint64_t bytes = 0;     // the file's records end at this byte or later; 0 = unknown
+  std::uint64_t last_seq = 0;  // the file has no record with a higher entry index
   EntryIndex committed;        // the entries up to here were durable on this replica, and are committed
   std::uint64_t tail = 0;      // the last committed entry that has records in this log; 0 = unknown
 };
@@ -62,58 +62,63 @@ struct Hole {
   // Held open, so that the repair writes to the examined file even if reclamation replaces `path`.
   std::shared_ptr<disk::File> file;
   std::uint64_t begin = 0;
-  // The byte after the hole. Nullopt if the hole reaches the end of the file and may also have held entries
-  // after `last_seq`, which filling it does not restore.
+  // The byte after the damaged range. Nullopt if the range reaches the end of the file and may also have held
+  // entries after `last_seq`, which the repair does not restore.
   std::optional<std::uint64_t> end;
-  std::uint64_t first_seq = 0, last_seq = 0;  // bounds of the records to restore
-  std::uint64_t seq_before = 0;               // seq of the record before the hole, or the file's first seq
-  // The intact records next to the hole that share a seq with its ends. They must not be written a second
-  // time.
+  std::uint64_t first_seq = 0, last_seq = 0;  // the entry indexes whose records are to be restored
+  // The entry index of the record before the damaged range, or the file's first entry index.
+  std::uint64_t seq_before = 0;
+  // The intact records just before and after the damaged range that belong to its first or last entry. The
+  // repair must not write them a second time.
   std::vector<RecordKey> before, after;
-  // The message records that the file's index places in the hole, by position. Nullopt without a valid index.
+  // The message records that the file's index places in the damaged range, by byte position. Nullopt without
+  // a valid index.
   std::optional<std::vector<detail::IndexRecord>> indexed;
-  bool may_pad = true;  // whether padding may stand in for dead records
+  bool may_pad = true;  // whether the repair may write padding for records that the sender has reclaimed
 };
 
-// Reads the file and returns its first hole, or nullopt if it has none. Blocks. Errors: busy (the damaged
-// records may not be committed), corrupt (a header, or the contents of a record with a valid checksum),
-// not_found, unavailable.
+// Reads the file and returns its first hole (a range in which committed records are unreadable), or nullopt
+// if it has none. Blocks. Errors: busy (the damaged records may not be committed), corrupt (a header, or the
+// contents of a record with a valid checksum), not_found, unavailable.
 Result<std::optional<Hole>> find_hole(disk::Disk& disk, const std::string& root, const FileExtent& extent);
 
-// For logs that are not open: returns the files in which recovery finds damage, and the active files. Errors:
-// corrupt (there is damage that filling holes does not repair), unavailable.
+// Returns the files to check for repairable damage while the logs are not open: those in which recovery finds
+// damage, and the active files. Errors: corrupt (there is damage that another replica's records cannot
+// repair), unavailable.
 Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& options,
                                               const DurableState& durable);
-// Removes the index of a sealed file after its holes were filled, because padding may have replaced records.
+// Removes the index of a sealed file after the file was repaired, because padding may have replaced some of
+// the indexed records.
 void remove_index(disk::Disk& disk, const std::string& root, const FileExtent& extent);
 
-// What one replica has of a range of seqs in one log.
+// The records that one replica has in one log for a range of entry indexes. They are sent in pages to a
+// replica that repairs its copy.
 struct RecordRange {
-  Bytes records;               // valid records in log order; a page never ends within a seq
-  bool intact = true;          // the replica lacks only records that it has reclaimed or not received
-  std::uint64_t next_seq = 0;  // continue here; 0 = the range is finished
+  Bytes records;               // valid records in log order; a page never ends within an entry
+  bool intact = true;          // the sender lacks only records that it has reclaimed or not yet received
+  std::uint64_t next_seq = 0;  // the entry index at which the next page begins; 0 = this is the last page
 };
 // The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
 // that reclamation has removed from one that was lost.
 using ExpectedFiles = std::map<std::uint32_t, std::uint64_t>;
-// Reads the records from `first_seq` to `last_seq`, and stops at the first seq after
-// Bounds::repair_page_bytes. It needs no open logs, tolerates damage, and may run while the logs are in use.
-// Blocks. Errors: unavailable.
+// Reads the log's records of the entries `first_seq` to `last_seq`, for another replica's repair. Stops at
+// the first entry boundary after Bounds::repair_page_bytes. It needs no open logs, tolerates damage, and may
+// run while the logs are in use. Blocks. Errors: unavailable.
 Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root, LogId log,
                                       const ExpectedFiles& expected, std::uint64_t first_seq,
                                       std::uint64_t last_seq, const Bounds& bounds = {});
 
-// Fills `hole` from `range`, which covers its seqs. `committed` is what the sender knew to be committed
-// before it read the range. Later records are used only if `term_at`, which gives the terms of this replica's
-// entries, shows that they are the same. Records that the sender has reclaimed are dead, and become padding.
-// Returns false, and writes nothing, if the range does not suffice. Durable on return; a crash leaves a
-// smaller hole. Errors: full, unavailable.
+// Overwrites the damaged bytes `hole` with another replica's records of the same entries, `range`.
+// `committed` is what the sender knew to be committed before it read them. Later records are used only if
+// `term_at`, which gives the terms of this replica's entries, shows that they are the same. Records that the
+// sender has reclaimed are dead, and become padding. Returns false, and writes nothing, if the records do not
+// suffice. Durable on return; a crash leaves a smaller hole. Errors: full, unavailable.
 Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex committed,
                        const std::function<std::uint64_t(EntryIndex)>& term_at);
 
 namespace detail {
 
-// The key of a decoded record.
+// Returns the fields that identify `record` among the committed records of its log.
 inline RecordKey key_of(const Record& record) {
   if (record.is_part()) return {.seq = record.seq, .part = true};
   return {.seq = record.seq, .pid = record.pid, .base_offset = record.base_offset};

@@ -10,15 +10,16 @@ namespace queen::qlog {
 namespace detail {
 namespace {
 
-// Collects the records of a range of seqs. If the range is marked `intact`, the receiver replaces every
-// record that it lacks by padding. Any sign that a record of the range may be lost must therefore clear
-// `intact`.
+// Collects the records of a range of entries, for another replica's repair. If the result is marked `intact`,
+// the receiver writes padding for every record that the result lacks. Any sign that a record of the range may
+// be lost must therefore clear `intact`.
 class RangeReader {
  public:
   RangeReader(std::uint64_t first_seq, std::uint64_t last_seq, std::size_t page_bytes)
       : first_seq_(first_seq), last_seq_(last_seq), page_bytes_(page_bytes) {}
 
-  // `next_first_seq` is the first seq of the following file, or nullopt if `file` is the active file.
+  // Adds the wanted records of `file` to the result. `next_first_seq` is the first entry index of the
+  // following file, or nullopt if `file` is the active file.
   Status read(disk::File& file, const FileHeader& header, std::optional<std::uint64_t> next_first_seq,
               bool known_empty) {
     const auto size = file.size();
@@ -29,8 +30,8 @@ class RangeReader {
     bool has_marker = false;
     const auto record = [&](std::uint64_t, const ScanResult& found) {
       if (!marker) return false;
-      // Behind damage, skip a record without the marker: it may be bytes of a payload that look like a
-      // record.
+      // After damaged bytes, skip a record that does not end with the cluster's secret marker: it may be
+      // bytes of a payload that look like a record.
       if (lost_ && *marker != 0 && found.record.stamp.marker != *marker) return true;
       if (found.record.kind != RecordKind::padding) {
         marker = found.record.stamp.marker;
@@ -57,7 +58,8 @@ class RangeReader {
   RecordRange take() { return std::move(range_); }
 
  private:
-  // Ends a stretch of unreadable bytes, which may have held the seqs from seq_ to `seq_after`.
+  // Ends a stretch of unreadable bytes, if there is one. It may have held the entries from `seq_` to
+  // `seq_after`; if any of those is wanted, the result is not `intact`.
   void end_loss(std::uint64_t seq_after) {
     if (std::exchange(lost_, false) && seq_ <= last_seq_ && seq_after >= first_seq_) range_.intact = false;
   }
@@ -81,7 +83,7 @@ class RangeReader {
   const std::uint64_t first_seq_, last_seq_;
   const std::size_t page_bytes_;
   RecordRange range_;
-  std::uint64_t seq_ = 0;  // the lowest seq that the next record can have
+  std::uint64_t seq_ = 0;  // the lowest entry index that the next record can have
   std::uint64_t added_seq_ = 0;
   bool lost_ = false;  // unreadable bytes follow the last record
   bool finished_ = false;
@@ -92,8 +94,8 @@ struct RangeFile {
   std::uint64_t first_seq = 0;
 };
 
-// Lists the files of a log with their first seqs. Skips precreated files, empty files with a torn header, and
-// files that reclamation has just removed.
+// Lists the files of a log with their first entry indexes. Skips unused files that were created in advance,
+// empty files with a torn header, and files that reclamation has just removed.
 Result<std::vector<RangeFile>> list_range_files(disk::Disk& disk, const std::string& root, LogId log) {
   const auto ids = list_record_files(disk, root, log);
   if (!ids && ids.error().code != Errc::not_found) return ids.error();
@@ -163,7 +165,8 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
   }
 
   RecordRange range = reader.take();
-  // The expected files are checked last, so that one that disappears during the read also clears `intact`.
+  // The result is incomplete if a file that the log should have is missing. This is checked last, so that a
+  // file that disappears during the read is noticed too.
   range.intact = range.intact && detail::has_all(disk, root, log, expected);
   return range;
 }

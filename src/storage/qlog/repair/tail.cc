@@ -28,8 +28,8 @@ auto try_twice(const auto& call) {
   return result;
 }
 
-// Treats a directory that cannot be listed as empty, unless the process lacks resources. Reclamation and
-// erasure remove directories at any time.
+// Calls `list`, and treats a directory that cannot be listed as empty, unless the process lacks descriptors
+// or memory. Reclamation and the erasure of data remove directories at any time.
 auto list_or_empty(const auto& list) {
   auto listed = try_twice(list);
   using Listed = decltype(listed);
@@ -82,7 +82,8 @@ class SalvagedFile final : public disk::File {
  private:
   std::unique_ptr<disk::File> file_;
   std::uint64_t bytes_;
-  std::set<std::uint64_t> bad_blocks_;  // not read again, because a failing read can take seconds
+  // Disk blocks that failed; not read again, because that can take seconds.
+  std::set<std::uint64_t> bad_blocks_;
 };
 
 Status list_log_tail(const TailDirectories& at, LogId log, const TailQuery& query, TailPaths& paths) {
@@ -123,7 +124,8 @@ Result<TailPaths> list_tail(const TailDirectories& at, const TailQuery& query) {
   return paths;
 }
 
-// Adds the records of one file to a page, which has room for `bytes_left` more.
+// Adds the intact records of one file that `query` wants to the response `page`, which has room for
+// `bytes_left` more bytes.
 Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& query, TailPage& page,
                 std::size_t& bytes_left) {
   const TailFile& id = from.file;
@@ -144,7 +146,8 @@ Status read_run(SalvagedFile& file, const TailCursor& from, const TailQuery& que
     const auto garbage = first_non_zero(file, file.bytes(), scanner.position());
     if (!garbage) return garbage.error();
     if (!*garbage) return {};
-    // The length of a damaged record cannot be trusted, and might lead past intact ones.
+    // Search byte by byte for the next valid record. The length of a damaged record cannot be trusted, and
+    // might lead past intact ones.
     const auto next = find_valid_record(file, file.bytes(), scanner.position() + 1, kAnySeq, query.marker);
     if (!next) return next.error();
     run.ends_unreadable = !*next;
@@ -175,7 +178,7 @@ Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& 
       page.runs.push_back({.file = id, .ends_unreadable = true, .records = {}});
     if (!file) continue;
 
-    // The files of a cut have no header.
+    // A log file begins with a header, but a saved copy of truncated bytes (`cut` is not 0) has none.
     const std::uint64_t first_record = id.cut == 0 ? kFileHeaderBytes : 0;
     const std::uint64_t resume_at = id == query.from.file ? query.from.position : 0;
     const std::uint64_t from = std::max(resume_at, first_record);

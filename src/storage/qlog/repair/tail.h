@@ -14,18 +14,20 @@
 
 namespace queen::qlog {
 
-// A file of the logs, or the part of one that a cut has removed.
+// Identifies a log file, or the saved copy of the bytes that a recovery truncated from one.
 struct TailFile {
-  std::uint64_t cut = 0;  // the number of the cut; 0 = a file of the logs themselves
+  std::uint64_t cut = 0;  // number of the saved copy of truncated bytes; 0 = a file of the logs themselves
   LogId log;
-  std::uint32_t id = 0;  // 0 = the base of the cut: a stub with the index and term of the last entry kept
+  // The id of the log file. 0 names the record, saved with a copy of truncated bytes, that has the index and
+  // term of the last entry kept.
+  std::uint32_t id = 0;
   auto operator<=>(const TailFile&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(TailFile, (), (cut, log, id))
 
 struct TailCursor {
   TailFile file;
-  std::uint64_t position = 0;  // 0 = the file's first record
+  std::uint64_t position = 0;  // the byte at which to continue reading; 0 = the file's first record
 };
 BOOST_DESCRIBE_STRUCT(TailCursor, (), (file, position))
 
@@ -46,20 +48,24 @@ BOOST_DESCRIBE_STRUCT(TailPage, (), (runs, more, next))
 
 struct TailQuery {
   std::uint64_t first_seq = 0;
-  std::uint64_t last_seq = 0;  // limits the records from the logs, but not those from cuts
+  // The last entry index to read from the logs. It does not limit the saved copies of truncated bytes.
+  std::uint64_t last_seq = 0;
   TailCursor from = {};
-  std::uint64_t marker = 0;  // the Stamp::marker of the records that are wanted; a base needs none
+  // Only records that end with this secret value (Stamp::marker) are returned. The record that names the last
+  // entry kept by a recovery needs none.
+  std::uint64_t marker = 0;
 };
 BOOST_DESCRIBE_STRUCT(TailQuery, (), (first_seq, last_seq, from, marker))
 
-// The directories that Options::directory and Options::cut_directory name.
+// The directory of the logs, and the directory with the copies of the bytes that recoveries have truncated.
 struct TailDirectories {
   disk::Disk& disk;
   std::string logs, cuts;
 };
 
-// Returns `page_bytes` of records at most, plus the rest of the last one, in the order of TailFile. It needs
-// no open logs, and skips damage, which includes whatever the disk repeatedly fails to read. Blocks. Errors:
+// Reads the intact records that `query` wants, from the logs and from the saved copies of truncated bytes, in
+// the order of TailFile. Returns at most `page_bytes`, plus the rest of the last record. It needs no open
+// logs, and skips damage, which includes whatever the disk repeatedly fails to read. Blocks. Errors:
 // unavailable (the process lacks resources, or the whole disk has failed).
 Result<TailPage> read_tail(const TailDirectories& directories, const TailQuery& query,
                            std::size_t page_bytes);

@@ -25,20 +25,22 @@ class LogScrubber final : public LogScrub {
     SealedFile file;
     FileKey key() const { return {log, file.id, file.generation}; }
   };
-  // The file being read.
+  // The state of the scrub in the log file that it is verifying.
   struct Reading {
     Target target;
     std::unique_ptr<disk::File> file;
     std::unique_ptr<FileScanner> scanner;
-    std::uint64_t dropped = 0;        // bytes already evicted from the page cache
-    std::uint64_t index_records = 0;  // expected number of index records
-    std::uint64_t index_sum = 0;      // sum of the hashes of those records, independent of their order
+    std::uint64_t dropped = 0;        // how many bytes of the file the scrub has evicted from the page cache
+    std::uint64_t index_records = 0;  // message records read so far, which the file's index must also have
+    // Sum of the hashes of the index records that the scanned messages should have.
+    std::uint64_t index_sum = 0;
   };
 
   void begin_round();
   bool current(const Target& target) const;
   bool open_next();
-  // Returns false when the file is finished or found damaged.
+  // Verifies about `bytes_max` more bytes of the current file. Returns false when the file is finished or
+  // found damaged.
   bool read_some(std::uint64_t bytes_max);
   // Verifies the next record. Any error, even of I/O, counts as damage.
   Status read_record();
@@ -48,7 +50,7 @@ class LogScrubber final : public LogScrub {
   void damaged(std::uint64_t position, std::string_view what);
 
   QueueLogsImpl& logs_;
-  std::vector<Target> round_;  // oldest first
+  std::vector<Target> round_;  // the sealed files to verify in this round of the scrub, oldest first
   std::size_t at_ = 0;
   bool in_round_ = false;
   std::optional<Reading> reading_;
@@ -69,13 +71,14 @@ void LogScrubber::begin_round() {
   for (const LogId id : logs_.log_ids()) {
     const auto log = logs_.find(id);
     if (!log) continue;
-    const auto files = log->sealed_files();  // a concurrent roll replaces the list
+    // Hold on to this list of files, because the writer replaces it when it seals a file.
+    const auto files = log->sealed_files();
     for (const auto& file : *files) round_.push_back({id, file});
   }
   std::ranges::stable_sort(round_, {}, [](const Target& target) { return target.file.first_seq; });
 }
 
-// Returns false if the file was removed or replaced since the round began.
+// Returns false if the file was removed or replaced since the scrub listed it.
 bool LogScrubber::current(const Target& target) const {
   const auto log = logs_.find(target.log);
   return log && log->has(target.key());
@@ -186,7 +189,8 @@ void LogScrubber::rebuild_index() {
   const Target& target = reading_->target;
   SharedState& shared = logs_.shared();
   const auto log = logs_.find(target.log);
-  // After a concurrent rewrite, the index on disk belongs to the new generation.
+  // Do nothing if reclamation has removed or rewritten the file meanwhile. The index on disk then belongs to
+  // the new version of the file.
   if (!log || !log->has(target.key())) return;
   shared.log.warn("index_mismatch", {{"log", target.log.value}, {"file", target.file.id}});
   ignore(shared.disk.remove_file(index_path(shared.options.directory, target.log, target.file.id)),

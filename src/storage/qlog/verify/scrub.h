@@ -19,12 +19,12 @@ struct DamagedFile {
 };
 
 struct ScrubStep {
-  std::uint64_t bytes = 0;  // bytes read in this step
-  std::uint32_t files = 0;  // files finished in this step, whether intact or damaged
-  bool round_done = false;  // every file that was sealed when the round began has been read
+  std::uint64_t bytes = 0;  // bytes that this call of the scrub has read
+  std::uint32_t files = 0;  // log files that this call of the scrub finished, whether intact or damaged
+  bool round_done = false;  // the scrub has read every file that was sealed when its current round began
 };
 
-// Not thread-safe.
+// Re-reads the sealed log files, a little at a time, to detect silent corruption. Not thread-safe.
 class LogScrub {
  public:
   virtual ~LogScrub() = default;

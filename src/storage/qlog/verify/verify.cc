@@ -26,7 +26,7 @@ namespace queen::qlog {
 namespace {
 
 Status walk_file(disk::File& file, std::uint64_t size, RecordLocation location, RecordWalker& walker) {
-  const auto data_end = detail::end_of_non_zero(file, size, 0);  // preallocated zeros follow
+  const auto data_end = detail::end_of_non_zero(file, size, 0);  // only preallocated zeros follow this byte
   if (!data_end) return data_end.error();
   const auto record = [&](std::uint64_t position, const ScanResult& found) {
     location.position = position;
@@ -44,21 +44,22 @@ Status walk_file(disk::File& file, std::uint64_t size, RecordLocation location, 
 
 namespace detail {
 
-// Verifies a log's directory files against the sealed files that they cover, offline.
-// For each log, call open(), then file() for each sealed file, then finish(). Problems go to the policy.
+// Verifies a log's directory files (indexes over many log files) against the sealed files that they cover,
+// offline. For each log, call open(), then file() for each sealed file, then finish(). Problems are reported
+// to the DamagePolicy.
 class DirectoryCheck {
  public:
   DirectoryCheck(disk::Disk& disk, std::string root, DamagePolicy& policy)
       : disk_(disk), root_(std::move(root)), policy_(policy) {}
 
-  // Verifies every byte of the log's directory files, and keeps those that a node would use. Errors:
-  // unavailable.
+  // Verifies every byte of the log's directory files (indexes over many log files), and keeps those that a
+  // node would use. Errors: unavailable.
   Status open(LogId log);
   // The records found in a sealed file.
   struct Contents {
     std::uint32_t file_id = 0;
-    std::span<const IndexRecord> records;  // by (pid, base_offset)
-    bool all = true;                       // false if records may be missing: damage or a rewrite
+    std::span<const IndexRecord> records;  // the file's message records, by (partition id, base offset)
+    bool all = true;  // false if damage or a rewrite may have removed records from the file
   };
   void file(const Contents& contents);
   void finish(const LogImage& image);
@@ -80,22 +81,25 @@ class DirectoryCheck {
   const std::string root_;
   DamagePolicy& policy_;
   LogId log_;
-  std::vector<Used> used_;           // ascending, disjoint
-  std::set<std::uint32_t> omitted_;  // sealed files missing from the directory that covers their id
+  std::vector<Used> used_;  // the log's valid multi-file indexes, by ascending, disjoint ranges of file ids
+  // Ids of the sealed files that a directory file (an index over a range of files) omits, although they are
+  // in its range.
+  std::set<std::uint32_t> omitted_;
 };
 
 namespace {
 
 constexpr std::size_t kSectorBytes = 512;
-// Position in the header of the row count, which is followed by the file count.
+// Byte position of the row count in the header of a directory file (an index over many log files). The file
+// count follows it.
 constexpr std::size_t kRowsAt = 16;
 
 bool all_zeros(BytesView bytes) {
   return bytes.find_first_not_of('\0') == BytesView::npos;
 }
 
-// Returns whether the file looks like an unsynced file after a crash: too short, or with a zeroed header or
-// sector. A valid file has no all-zero sector, because a row's file id is never 0.
+// Returns whether an invalid index file looks as an unsynced file can after a crash: too short, or with a
+// zeroed header or sector. A valid one has no all-zero sector, because a row's file id is never 0.
 bool is_torn_file(BytesView bytes) {
   if (bytes.size() < kDirectoryHeaderBytes || all_zeros(bytes.substr(0, kDirectoryHeaderBytes))) return true;
   for (std::size_t at = 0; at < bytes.size(); at += kSectorBytes)
@@ -104,7 +108,7 @@ bool is_torn_file(BytesView bytes) {
   ByteReader reader(bytes.substr(kRowsAt));
   const auto rows = reader.le<std::uint64_t>();
   const auto files = reader.le<std::uint32_t>();
-  // The counts in a damaged header cannot be trusted.
+  // If the header's checksum is wrong, its row and file counts cannot show that the file is too short.
   if (xxh3_64(bytes.substr(0, kDirectoryChecksumAt)) !=
       load_le<std::uint64_t>(bytes.data() + kDirectoryChecksumAt))
     return false;
@@ -114,7 +118,8 @@ bool is_torn_file(BytesView bytes) {
   return content < files_bytes || (content - files_bytes) / kDirectoryRowBytes < rows;
 }
 
-// Returns the lower bound of (pid, file_id) among the rows. File ids ascend within a partition.
+// Returns the position of the first index row at or after (partition `pid`, `file_id`). File ids ascend
+// within a partition.
 std::uint64_t lower_bound_row(const SealedDirectory& directory, std::uint64_t pid, std::uint32_t file_id) {
   std::uint64_t from = 0, to = directory.rows();
   while (from < to) {
@@ -142,7 +147,8 @@ Status DirectoryCheck::open(LogId log) {
   std::vector<std::pair<std::uint32_t, std::uint32_t>> ranges;
   for (const auto& [name, is_directory] : *names)
     if (const auto range = parse_directory_name(name); range && !is_directory) ranges.push_back(*range);
-  // Sort as recovery does, so that the same file is chosen among directory files that overlap.
+  // Sort the directory files (indexes over ranges of log files) as recovery does, so that the same one is
+  // chosen where ranges overlap.
   std::ranges::sort(ranges, [](const auto& a, const auto& b) {
     return a.first != b.first ? a.first < b.first : a.second > b.second;
   });
@@ -201,7 +207,8 @@ void DirectoryCheck::file(const Contents& contents) {
   }
 }
 
-// Every partition in the file must have a row that covers its records. The match must be exact unless the
+// Compares a directory file (an index over many log files) with the records found in one log file. Every
+// partition in the log file must have a row that covers its records. The match must be exact unless the log
 // file was rewritten or is damaged.
 void DirectoryCheck::compare(const Used& used, const Contents& contents) {
   const SealedDirectory& directory = *used.directory;
@@ -248,7 +255,7 @@ void DirectoryCheck::report_mismatch(const Used& used, std::uint64_t row, std::s
 }
 
 void DirectoryCheck::finish(const LogImage& image) {
-  // No directory covers the active file.
+  // Leave out the last file, which is active: only sealed files are in a multi-file index.
   const std::size_t sealed = image.files.empty() ? 0 : image.files.size() - 1;
   const std::span files(image.files.data(), sealed);
 
@@ -262,8 +269,8 @@ void DirectoryCheck::finish(const LogImage& image) {
                                  listed.size() - actual, listed.size()));
 
     for (const std::uint32_t id : omitted_) {
-      // A file that the checkpoint no longer lists may be omitted: reclamation had unlinked it when the
-      // directory file was built, and a crash undid the unlink.
+      // The multi-file index may omit a log file that the checkpoint no longer lists: reclamation had
+      // unlinked the file when the index was built, and a crash undid the unlink.
       if (used.directory->covers(id) && !lists_file(image.unlisted, id))
         report_mismatch(used, 0, fmt::format("it omits file {}, which hides that file from reads", id));
     }
@@ -285,15 +292,16 @@ void DirectoryCheck::report_uncovered(const LogImage& image) const {
                    fmt::format("{} sealed files have no directory file: the node will build one", longest));
 }
 
-// Collects and compares the parts of checkpointed entries, which recovery does not check. Memory is bounded:
-// entries that do not fit are deferred to another pass over the logs.
+// Checks that the records of each checkpointed entry in different logs (its parts) agree, which recovery does
+// not check. Memory is bounded: entries that do not fit are deferred to another pass over the logs.
 class PartTable {
  public:
   PartTable(std::size_t parts_max, DamagePolicy& policy) : parts_max_(parts_max), policy_(policy) {}
 
-  // Ignores parts outside the seq range of the current pass.
+  // Collects one log's record of an entry for comparison, unless the entry's index is outside the range that
+  // the current scan of the logs checks.
   void add(const EntryPart& part) {
-    // An entry that touches only one log has no other part to compare with.
+    // An entry that was written to only one log has no record in another log to compare with.
     if (part.seq < from_ || part.seq >= to_ || (part.copies == 1 && part.whole)) return;
     waiting_[part.seq].push_back(part);
     ++parts_;
@@ -305,7 +313,8 @@ class PartTable {
     }
   }
 
-  // Checks the collected parts. Returns true if another pass is needed.
+  // Checks that the collected records of each entry agree. Returns true if some entries did not fit in
+  // memory, so that the logs must be scanned again.
   bool next_pass() {
     for (auto& [seq, parts] : waiting_) {
       std::ranges::sort(parts, {}, &EntryPart::log);
@@ -322,9 +331,10 @@ class PartTable {
  private:
   const std::size_t parts_max_;
   DamagePolicy& policy_;
-  std::map<std::uint64_t, std::vector<EntryPart>> waiting_;  // by seq
+  // Each entry's records from the different logs, keyed by entry index, until they are compared.
+  std::map<std::uint64_t, std::vector<EntryPart>> waiting_;
   std::size_t parts_ = 0;
-  std::uint64_t from_ = 0, to_ = ~std::uint64_t{0};  // seqs of this pass, `to_` exclusive
+  std::uint64_t from_ = 0, to_ = ~std::uint64_t{0};  // this scan of the logs checks entries [from_, to_)
 };
 
 namespace {
@@ -338,7 +348,8 @@ Finding finding_of(const DamageLocation& location, std::string what) {
   return finding;
 }
 
-// Records damage as findings and continues. Also checks the contents of every record.
+// Adds each case of damage to the findings of the offline verification, and lets the scan continue. Also
+// checks the contents of every record.
 class CollectFindings final : public DamagePolicy {
  public:
   CollectFindings(const VerifyInput& input, RecordReader& reader, Findings& findings, VerifySummary& summary)
@@ -394,8 +405,8 @@ class CollectFindings final : public DamagePolicy {
   void sealed_file(LogId log, const FoundFile& file, bool damaged) override {
     sort_records(index_);
     check_index(log, file, damaged);
-    // A directory file may describe records that are gone if this file is damaged, was rewritten (it then has
-    // no entry parts), or has padding from a repair.
+    // The multi-file index may describe records that are gone if this file is damaged, was rewritten by
+    // reclamation (it then has only message records), or has padding from a repair.
     directories_.file({.file_id = file.id, .records = index_, .all = !damaged && has_part_ && !has_padding_});
     reset_file_state();
   }
@@ -406,7 +417,8 @@ class CollectFindings final : public DamagePolicy {
     directories_.finish(image);
   }
 
-  // Compares the parts of checkpointed entries, re-reading the logs if they did not fit in one pass.
+  // Checks that the records of each checkpointed entry in different logs agree. Reads the logs again if those
+  // records did not all fit in memory at once.
   Status finish_parts(const std::vector<LogImage>& images) {
     below_durable_ = true;
     while (parts_.next_pass())
@@ -471,9 +483,9 @@ class CollectFindings final : public DamagePolicy {
   VerifySummary& summary_;
   PartTable parts_;
   DirectoryCheck directories_;
-  bool below_durable_ = false;      // checking entries that a boot does not read
+  bool below_durable_ = false;  // set while checking checkpointed entries, whose damage does not stop a boot
   std::vector<IndexRecord> index_;  // the message records of the current file
-  bool has_part_ = false;           // the current file has an entry part
+  bool has_part_ = false;           // the current file has an entry record or stub, so it was never rewritten
   bool has_padding_ = false;
 };
 
@@ -646,7 +658,8 @@ Result<VerifySummary> verify_logs(const VerifyInput& input, RecordReader& reader
 }
 
 Status check_content(const Record& record) {
-  // A stored batch has no hashes to compare, so it is validated without producing any frames.
+  // A Kafka batch has no transaction id hashes to compare, so it is validated without decoding any message
+  // for the loop below.
   const auto decoded = decode_messages(record, {.end = record.batch ? 0 : record.count});
   if (!decoded) return decoded.error();
 

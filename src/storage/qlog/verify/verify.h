@@ -16,8 +16,8 @@
 
 namespace queen::qlog {
 
-// Checks that a message record's payload decompresses, that it holds exactly `count` frames, and that each
-// hash matches its frame's transaction id. Errors: corrupt.
+// Checks that a message record's payload decompresses, that it holds exactly `count` messages, and that each
+// stored hash matches its message's transaction id. Errors: corrupt.
 Status check_content(const Record& record);
 
 struct RecordLocation {
@@ -38,23 +38,25 @@ class RecordReader {
 
 struct VerifyInput {
   disk::Disk& disk;
-  std::string directory;  // .../qlog
+  std::string directory;  // the directory of the logs, .../qlog
   const DurableState& durable;
   const AppendsOf& appends_of;
   Clock& clock;  // for logging progress every 5 s
   Logger log;
-  std::size_t parts_max = 1'000'000;  // entry parts kept at once; more cost another pass over the logs
+  // How many entry records are kept in memory for comparison across logs. More cost another scan of the logs.
+  std::size_t parts_max = 1'000'000;
 };
 struct VerifySummary {
-  std::optional<Layout> layout;  // nullopt if the layout files are damaged or missing
+  std::optional<Layout> layout;  // how queues map to logs; nullopt if the files that say so are unusable
   std::uint64_t logs = 0, files = 0, bytes = 0, message_records = 0, entries = 0;
   std::uint64_t last_index = 0;  // the last entry that a boot would keep
   std::uint64_t entries_to_replay = 0, entries_truncated = 0;
 };
 
-// Checks layout files, file headers, every record and its contents, seq order, missing files, short logs,
-// entry parts, indexes and directory files. Leftovers and anything that the next boot repairs are reported as
-// notes. Uses the memory of a boot plus `parts_max` entry parts. Errors: unavailable.
+// Verifies the logs offline: the LANES and SHARDS files, file headers, every record and its contents, the
+// order of entries, missing files, short logs, the agreement of an entry's records across logs, and all
+// indexes. Anything that the next boot removes or repairs is reported as a note. Uses the memory of a boot
+// plus `parts_max` entry records. Errors: unavailable.
 Result<VerifySummary> verify_logs(const VerifyInput& input, RecordReader& reader, Findings& findings);
 
 // Visits all records and damaged ranges in file order, for `queenctl data dump`. Read-only.
@@ -68,11 +70,12 @@ class RecordWalker {
   virtual void damaged(const RecordLocation& location, std::uint64_t bytes) = 0;
 };
 
-// Visits `logs`, or every log if `logs` is empty. Errors: not_found, unavailable.
+// Passes the files and records of `logs`, or of every log if `logs` is empty, to `walker`. Errors: not_found,
+// unavailable.
 Status walk_logs(disk::Disk& disk, const std::string& directory, const std::vector<LogId>& logs,
                  RecordWalker& walker);
 
-// Returns the layout that `directory` was created with. Errors: corrupt, unavailable.
+// Returns the mapping of queues to logs that `directory` was created with. Errors: corrupt, unavailable.
 Result<Layout> layout_of(disk::Disk& disk, const std::string& directory);
 
 }  // namespace queen::qlog

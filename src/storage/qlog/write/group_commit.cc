@@ -37,17 +37,18 @@
 namespace queen::qlog::detail {
 namespace {
 
-// Write buffers up to this size are reused for the next group; larger ones are freed.
+// Write buffers up to this size are reused for the next group commit; larger ones are freed.
 constexpr std::size_t kBufferKeptBytes = 4ULL << 20;
-// A *slice* is the logs of a group that are written at the same time. Its size bounds the open descriptors
-// while one group is being written, a second awaits its sync and a third is being synced.
+// A group commit writes its logs in *slices*: sets of logs that are written at the same time. The size of a
+// slice bounds the open descriptors while one group is being written, a second awaits its sync and a third is
+// being synced.
 constexpr std::size_t kSliceMin = 16, kSliceUncached = 128;
 
 std::size_t slice_of(std::uint32_t fd_cache) {
   return fd_cache == 0 ? kSliceUncached : std::max<std::size_t>(fd_cache / 2, kSliceMin);
 }
 
-constexpr std::size_t kLogsInline = 4;  // most groups touch only one log
+constexpr std::size_t kLogsInline = 4;  // logs that fit without an allocation; most commits touch only one
 
 // Calls `run` for all items in parallel, and waits.
 void run_each(ParallelRunner& runner, auto& items, const auto& run) {
@@ -75,7 +76,8 @@ std::map<LogId, std::size_t> large_writes(const EntryToWrite& entry) {
   for (const auto& message : entry.messages) total += record_bytes(entry, message);
   std::map<LogId, std::size_t> bytes;
   if (total <= kBufferKeptBytes) return bytes;
-  for (const LogId log : entry.touched) bytes[log] = 2 * kRecordFixedBytes;  // fits a stub
+  // Start with room for a stub, the short record that stands for the entry in all logs but the first.
+  for (const LogId log : entry.touched) bytes[log] = 2 * kRecordFixedBytes;
   bytes[entry.touched.front()] += entry.entry.size();
   for (const auto& message : entry.messages) bytes[message.log] += record_bytes(entry, message);
   return bytes;
@@ -183,7 +185,8 @@ QueueLogsImpl::LogBatch& QueueLogsImpl::batch_for(LogId log) {
   return batches_[static_cast<std::size_t>(found - group_logs_.begin())];
 }
 
-// Locks, creates and rolls the logs of a group before anything is written.
+// Locks every log that the entries of `group` touch, before anything is written. Creates missing logs, and
+// starts a new file in those whose active file is full.
 Status QueueLogsImpl::prepare_logs(std::span<const EntryToWrite> group) {
   batches_used_ = 0;
   clear_for_reuse(group_logs_);
@@ -201,8 +204,8 @@ Status QueueLogsImpl::prepare_logs(std::span<const EntryToWrite> group) {
   return add_to_manifest();
 }
 
-// Adds the active files that neither the manifest nor the checkpoint lists yet, with one sync for all of
-// them.
+// Adds the active files to be written to the manifest, the list of files that recovery expects, unless it or
+// the checkpoint already has them. One sync covers all of them.
 Status QueueLogsImpl::add_to_manifest() {
   const auto batches = std::span(batches_).first(batches_used_);
   std::vector<FileKey> files;
@@ -218,7 +221,7 @@ Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {
   bool synced = false;
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     if (!batch.locked().must_roll()) continue;
-    // Recovery treats the entries of a sealed file as synced, so first sync all earlier groups in all logs.
+    // Recovery treats the entries of a sealed file as synced, so first sync all earlier writes in all logs.
     // The writer does that itself instead of waiting for the syncer, which may need this same thread.
     if (!synced) {
       if (auto done = sync_logs(all_logs()); !done) return done;
@@ -246,8 +249,9 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
-// A part records how far its entry is ahead of the last synced entry. If recovery finds an entry incomplete
-// that a later part names as synced, it knows that the cause is damage and not a torn write.
+// Encodes an entry's record or stub for one log, noting in it how far the entry is ahead of the last synced
+// one. If recovery finds an entry incomplete that a later record names as synced, it knows that the cause is
+// damage and not a torn write.
 void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
   LogBatch& batch = batch_for(log);
   const std::uint64_t distance = record.seq - synced_index();
@@ -285,8 +289,9 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
     encode_part(log, record, copies ? entry.entry : BytesView(stub));
 }
 
-// A file stays open from its write to its sync, so that no writeback error is lost. A group that touches too
-// many logs to keep open is therefore written and synced in slices.
+// Writes each log's buffer. A file stays open from its write to its sync, so that no writeback error is lost.
+// A group commit that touches too many logs to keep open is therefore written and synced a slice of the logs
+// at a time.
 Status QueueLogsImpl::write_batches() {
   INVARIANT(batches_used_ == group_logs_.size(), "{} of {} logs are locked", batches_used_,
             group_logs_.size());
@@ -295,7 +300,7 @@ Status QueueLogsImpl::write_batches() {
   for (std::size_t at = 0; at < batches.size(); at += slice) {
     const auto current = batches.subspan(at, std::min(slice, batches.size() - at));
     if (auto done = write_slice(current); !done) return done;
-    if (at + slice >= batches.size()) break;  // the last slice is left to the syncer
+    if (at + slice >= batches.size()) break;  // the caller's sync() syncs the last slice of logs
     if (auto done = sync_early(current); !done) return done;
   }
   return {};
@@ -310,7 +315,7 @@ Status QueueLogsImpl::sync_early(std::span<LogBatch> batches) {
 }
 
 Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
-  // Open all files first, so that running out of descriptors does not leave the slice half written.
+  // Open all files first, so that running out of descriptors does not leave only some of these logs written.
   for (LogBatch& batch : batches)
     if (auto done = batch.locked().open_to_write(); !done) return done;
 
@@ -323,11 +328,11 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
   return worst;
 }
 
-// Rolls back every log of the group after running out of space or descriptors.
+// Removes a failed group commit from every log that it touched, after running out of space or descriptors.
 Error QueueLogsImpl::undo(Error cause) {
   INVARIANT(is_recoverable(cause), "a write is undone after {}", cause.what);
-  // Rolling back syncs the file. The kernel reports a write error to only one sync, so a concurrent sync()
-  // could otherwise miss the error and acknowledge an earlier group.
+  // Rolling back syncs the file. The kernel reports a write error to only one sync, so without this lock a
+  // concurrent sync() could miss the error and acknowledge earlier entries.
   const MutexLock guard(sync_mutex_);
   for (LogBatch& batch : std::span(batches_).first(batches_used_))
     if (auto done = batch.locked().roll_back(); !done) return poison(std::move(done).error());

@@ -44,9 +44,10 @@ Status Log::truncate(std::uint64_t first) {
   return truncate_file(extent_of(active()), first);
 }
 
-// Removes the directory files and the index that the truncation would make wrong. An index records the length
-// of its file, so that of a shortened sealed file is recognised as stale and can stay. But a failed roll may
-// have left an index of the active file, and that file can grow back to the recorded length.
+// Removes the indexes that the truncation would make wrong: the directory files (indexes over many files),
+// and any index of the active file. An index records the length of its file, so that of a shortened sealed
+// file is recognised as stale and can stay. But a failed attempt to seal the active file may have left an
+// index of it, and that file can grow back to the recorded length.
 Status Log::remove_outdated_files(std::uint32_t from_file_id) {
   const std::string& root = shared_.options.directory;
   SealedDirectories outdated = *directories();
@@ -56,8 +57,9 @@ Status Log::remove_outdated_files(std::uint32_t from_file_id) {
   return remove_directory_files(shared_.disk, root, id_, from_file_id);
 }
 
-// Readers learn the shorter length before the file is cut. A read that fails because of the cut then sees
-// that swaps() has changed, and retries instead of reporting damage.
+// Removes the entries from `first` on from one file. Readers learn the shorter length before the file is
+// truncated. A read that fails because of the truncation then sees that the log's files have changed
+// (swaps()), and retries instead of reporting damage.
 Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
   const auto end = seek(file, first);
   if (!end) return end.error();
@@ -80,7 +82,8 @@ Status Log::truncate_file(const SealedFile& file, std::uint64_t first) {
     shorten_sealed(shorter);
   }
 
-  // A failure is never retried: the log already appears truncated, and a failed sync may have lost data.
+  // A failure to truncate the file is never retried: readers already see the log as truncated, and a failed
+  // sync may have lost data.
   if (auto done = cut_file(**opened, found, is_active ? FileRole::active : FileRole::sealed, *end, first);
       !done)
     return Error{Errc::unavailable, done.error().what, done.error().sys_errno};
@@ -138,7 +141,8 @@ Status QueueLogsImpl::truncate(EntryIndex first) {
   return poison(std::move(done).error());
 }
 
-// The logs are truncated on this thread, because the runner's threads may be waiting in read_entries().
+// Truncates the logs one by one on this thread. The thread pool is not used, because its threads may be
+// waiting for the truncation in read_entries().
 Status QueueLogsImpl::truncate_logs(EntryIndex first) {
   INVARIANT(first.value > durable_index_, "entry {} is removed, but the checkpoint has {}", first.value,
             durable_index_);
@@ -146,8 +150,9 @@ Status QueueLogsImpl::truncate_logs(EntryIndex first) {
   if (auto done = request_truncation(shared_->disk, root, first); !done) return done;
 
   const MutexLock truncating(truncation_mutex_);
-  // Lower the indexes before any log is cut. Reclamation may seal a file at any time, and puts next_index()
-  // in the header of the following file, where it must not exceed the index of the next entry.
+  // Lower the last written and synced indexes before any log is truncated. Reclamation may seal a file at any
+  // time, and puts next_index() in the header of the following file, where it must not exceed the index of
+  // the next entry.
   last_index_ = first.value - 1;
   synced_index_ = first.value - 1;
   bookmarks_.clear();

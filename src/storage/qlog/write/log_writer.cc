@@ -21,7 +21,8 @@ constexpr std::size_t kZeroChunkBytes = 64ULL << 10;
 
 constexpr std::array<char, kZeroChunkBytes> kZeros{};
 
-// Enough for the SeqPoints of about 16 GiB of sealed files.
+// The size of the cache of maps from entry index to byte position. It is enough for about 16 GiB of sealed
+// files.
 constexpr std::uint64_t kPointsBytesMax = 4ULL << 20;
 
 constexpr std::int64_t kFirstPauseUs = 1'000;
@@ -55,7 +56,7 @@ SharedState::SharedState(disk::Disk& disk_in, Options options_in, Logger log_in,
 void SharedState::pin(const FileKey& key, std::shared_ptr<disk::File> file) {
   const MutexLock guard(pin_mutex_);
   pin_key_ = key;
-  std::swap(pin_, file);  // the old one is closed after the lock is released
+  std::swap(pin_, file);  // the previously pinned file is closed only after the lock is released
 }
 
 std::shared_ptr<disk::File> SharedState::pinned(const FileKey& key) {
@@ -247,7 +248,7 @@ Status Log::roll(std::uint64_t first_seq, std::int64_t now_us) {
 
   LogState::Active outgoing = empty_active(next, first_seq, now_us);
   const MutexLock guard(mutex_);
-  std::swap(outgoing, active_);  // the old index is destroyed after the lock is released
+  std::swap(outgoing, active_);  // the sealed file's in-memory index is freed after the lock is released
   sealed_ = std::move(sealed);
   disk_bytes_ = kFileHeaderBytes;
   return {};
@@ -301,8 +302,9 @@ std::uint64_t Log::zeros_due() const {
   INVARIANT(disk_bytes_ >= end, "log {} is written up to {} in a file of {} bytes", id_.value, end,
             disk_bytes_.load());
 
-  // Add zeros only when less than a quarter of the run is left. With a fixed threshold, every group would
-  // extend a short run, and preallocation exists to avoid those changes of the file's length.
+  // Preallocate more zeros only when less than a quarter of the target amount (`run`) is left. With a fixed
+  // threshold and a small target, every write would extend the file, and preallocation exists to avoid
+  // changes of the file's length.
   if (disk_bytes_ - end >= run / 4) return 0;
   const std::uint64_t to = std::min(end + run, options.segment_bytes);
   return to > disk_bytes_ ? to - disk_bytes_ : 0;
@@ -312,8 +314,8 @@ void Log::preallocate() {
   for (std::uint64_t due = zeros_due(); due > 0;) {
     const std::uint64_t size = std::min<std::uint64_t>(due, kZeros.size());
     if (!writing_->pwrite(disk_bytes_, {kZeros.data(), size})) {
-      // Preallocation is optional. Zeros that cannot be removed now are counted, so that trim() removes them
-      // before the file is sealed.
+      // The zeros could not be written, which is harmless. If they cannot be truncated now either, count them
+      // in the file's size, so that trim() removes them before the file is sealed.
       if (!writing_->truncate(disk_bytes_)) disk_bytes_ += size;
       return;
     }
@@ -342,7 +344,7 @@ void Log::publish(const Written& written) {
 
   sync_.bytes += written_bytes_;
   written_bytes_ = 0;
-  if (!writing_) return;  // already synced by sync_written()
+  if (!writing_) return;  // sync_written() has already synced this write and released the file
   sync_.file = std::move(writing_);
   writing_.reset();
   unsynced_.store(true, std::memory_order_release);
@@ -355,8 +357,8 @@ Status Log::sync_written() {
   return done;
 }
 
-// The truncation must be durable before the next write: the entry indexes are reused, and a crash must not
-// restore the old records alongside the new ones.
+// Truncates a failed write from the active file. That must be durable before the next write: the entry
+// indexes are reused, and a crash must not restore the old records alongside the new ones.
 Status Log::roll_back() {
   if (written_bytes_ == 0) {
     // Nothing was written to this log. Do not open it: if descriptors ran out, failing here would needlessly
