@@ -54,7 +54,8 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
   if (!point.checkpoint || point.checkpoint->k > k) return;
-  // Checkpoint 0 is past the records that `latest` skipped, which a change to `earliest` mirrors after all.
+  // Checkpoint 0 holds offsets after the old records that the start setting `latest` skipped. Ignore it if
+  // the setting has changed to `earliest`, so that those records are copied to the lake after all.
   if (point.checkpoint->k > 0 || point.checkpoint->t_end <= t_prev)
     table.restore_positions(*point.checkpoint);
 }
@@ -74,8 +75,9 @@ std::int64_t WindowEngine::State::horizon() const {
   return std::min(ceiling, pace == ReadPace::full ? saturating_add(end, unit) : end);
 }
 
-// Returns whether memory pressure should close the window now. With a backlog, most buffered records are
-// ahead of the slowest partition and closing would not free them, so the newer half is evicted instead.
+// Returns whether memory pressure should close the open window (the batch of records for the next lake
+// commit) now. With a backlog, most buffered records are newer than the slowest partition's read position,
+// and closing would not free them, so the newer half is evicted instead.
 bool WindowEngine::State::relieve_memory_pressure() {
   const bool under_pressure = std::exchange(force, false);
   if (!under_pressure && ceiling == kForever) return false;
@@ -101,7 +103,8 @@ void WindowEngine::State::try_close() {
   if (pass.completed == 0 || !t_prev) return;
   if (draining && (!finish_open || committed_in_drain)) return;
   if (redo) return try_close_redo();
-  // A drain starts no new discovery pass and uses the last one.
+  // Wait for a fresh listing of the changed partitions if one is needed. A sink that is stopping starts no
+  // new listing, and uses the last one.
   if (pass.wanted && !draining) return;
   const bool forced = draining || deleted || relieve_memory_pressure();
   auto decision = decide(detail::Forced{forced});
@@ -112,7 +115,8 @@ void WindowEngine::State::try_close() {
   phase = EngineState::intent;
 }
 
-// Reports a loss in an empty window, because no further record may arrive to open one.
+// Closes a window without records, only to report offsets that left the log before they reached the lake. No
+// further record may arrive to open a normal window.
 void WindowEngine::State::try_close_lost_only() {
   if (table.weight() > 0 || !table.has_lost()) return;
   const std::int64_t known = saturating_sub(pass.last.safe_time, settings.guard_us);
@@ -126,8 +130,9 @@ void WindowEngine::State::try_close_lost_only() {
   phase = EngineState::intent;
 }
 
-// A redo keeps the intent's bounds. It waits for every record before tEnd, because an earlier upload would
-// overwrite the object with fewer records.
+// Closes a window that an earlier run began to commit, with the time bounds that the earlier run recorded.
+// Waits until every record before its end is read, because an earlier upload would overwrite the object with
+// fewer records.
 void WindowEngine::State::try_close_redo() {
   const std::int64_t end = redo->bounds.t_end;
   if (saturating_sub(pass.last.safe_time, settings.guard_us) < end) return;
@@ -177,8 +182,8 @@ void WindowEngine::State::committed() {
   k = closing.k;
   committed_end = closing.t_end;
   t_prev = closing.t_end;
-  // The last pass stays valid up to its safe time. In a backlog a new one lists every partition again, which
-  // can cost far more than a window.
+  // With a backlog of a full window or more, keep using the last listing of changed partitions, which stays
+  // valid up to its time. A new one would list every partition again, which can cost far more than a window.
   const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
   pass.wanted = !backlog || pass.rows_to_amortize == 0;
   redo.reset();
@@ -186,15 +191,18 @@ void WindowEngine::State::committed() {
   ceiling = kForever;
   if (draining) committed_in_drain = true;
   if (pass.wanted) table.prune(closing.t_end);
-  // Before the first pass the positions are empty; such a checkpoint would shadow an older useful one.
+  // Save the partitions' read offsets every `checkpoint_every` windows, but not before the partitions have
+  // been listed once: an empty checkpoint would hide an older, useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  // A checkpoint also must not skip past a loss that no committed window reports.
+  // Nor may a checkpoint save offsets beyond records that may be lost, before a committed window has reported
+  // the loss.
   if (due && pass.completed > 0 && !table.has_unverified_lost())
     next_checkpoint = table.positions(k, closing.t_end);
 }
 
-// Counts as a complete pass: safeTime was read before the queue was looked up, so a queue that is created
-// again under the same name has no record below it.
+// Handles a listing of partitions that finds the queue deleted. It counts as a complete listing: the page's
+// `safe_time` was read before the queue was looked up, so a queue that is created again under the same name
+// has no older record.
 void WindowEngine::State::queue_not_found(const ChangedPage& page) {
   const std::int64_t safe_time = page.safe_time;
   table.merge_tombstones(page, std::min(t_prev.value_or(kForever), std::exchange(unreported_from, kForever)));
@@ -221,15 +229,16 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
   pass.highest_safe = std::max(pass.highest_safe.value_or(page.safe_time), page.safe_time);
   deleted = false;
   pass.rows += page.partitions.size();
-  // A partition absent from the first pass was created during this run, so it needs no seek.
+  // A partition that the first listing did not include was created after this sink started. It is read from
+  // its start, without a search by timestamp.
   const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
   const detail::PageContext context{
       page.safe_time, pass.attempt, from_log_start, t_prev, pass.completed == 0 && (k > 0 || redo),
       unreported_from};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
-  // Choose the starting point for `latest` after the merge, so that this page's partitions start at their
-  // ends. It must follow every skipped record, and those may be at or after the page's safe time. Otherwise a
-  // redo, which seeks to this time, would find different records.
+  // For the start setting `latest`, choose the start time only now, so that the partitions merged above start
+  // at their ends. The time must follow every skipped record, even one at or after the page's `safe_time`.
+  // Otherwise a later run, which seeks to this time to finish the window, would find different records.
   if (!t_prev) {
     t_prev = page.safe_time;
     for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);
@@ -265,9 +274,11 @@ void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
 }
 
 void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
-  // Without a complete pass there is no horizon, and nothing could close.
+  // Fetch nothing until all partitions have been listed once. Before that, there is no limit for reading
+  // ahead, and no window could close.
   if (pass.completed == 0) return;
-  // With a fetch after every page, a pass would never end while partitions are created faster than read.
+  // Fetch nothing between the pages of a listing of partitions. With a fetch after every page, the listing
+  // would never end while partitions are created faster than they are read.
   if (pass.running && !pass.after.empty()) return;
   const bool narrow = pace == ReadPace::narrow;
   const std::size_t calls_max = narrow ? 1 : settings.fetch_calls_max;
@@ -311,7 +322,8 @@ void WindowEngine::State::schedule_discovery(std::vector<Action>& actions) {
   if (!pass.running) {
     const bool reading = !calls.empty() || !seeks.empty();
     if (!pass.wanted && (!pass.cadence_due || reading)) return;
-    // The first pass gives every partition a position. Only a write can then give the sink more to do.
+    // The first listing asks for all partitions, so that each gets a read offset. Later ones ask only for
+    // recently written partitions, because only a write can give the sink more to do.
     const bool all = pass.completed == 0 || !complete_through;
     pass.begin(all ? std::nullopt
                    : std::optional(saturating_sub(*complete_through, settings.discovery_slack_us)));

@@ -17,25 +17,30 @@ namespace queen::sink {
 
 namespace detail {
 
-// Enumerates the partitions that changed. An attempt is one traversal of all pages.
+// The state of a discovery pass: a paged listing of the queue's partitions that have changed. An attempt is
+// one traversal of all pages.
 struct DiscoveryPass {
-  bool wanted = true;        // the next window needs a new pass before it can close
-  bool cadence_due = false;  // an idle wait is over
+  bool wanted = true;        // the partitions must be listed again before the next window can close
+  bool cadence_due = false;  // the polling interval has passed, so the partitions may be listed again
   bool running = false;
   bool page_in_flight = false;
-  bool parked = false;  // the last page returned an error; retry after an idle wait
+  bool parked = false;  // the last page of the listing returned an error; retry after the polling interval
   std::optional<std::int64_t> since;
   std::string after;
-  std::uint64_t attempt = 0;          // from 1
-  std::int64_t safe_time = kForever;  // smallest over the pages of this attempt
+  std::uint64_t attempt = 0;  // number of the current attempt to list the partitions, from 1
+  // The broker had applied all records older than this time: the smallest value reported by the pages of the
+  // current listing.
+  std::int64_t safe_time = kForever;
   std::uint64_t rows = 0;
-  std::uint64_t completed = 0;  // passes in this run
+  std::uint64_t completed = 0;  // how many listings of the partitions have been completed since the start
   CompletePass last;
-  std::uint64_t rows_to_amortize = 0;  // its rows, if it had several pages, less the records closed since
+  // How many more records must be put into windows before a backlog pays for listing the partitions again.
+  // Starts at the size of the last listing, if that had several pages.
+  std::uint64_t rows_to_amortize = 0;
   std::optional<std::int64_t> highest_safe;
   std::optional<std::uint64_t> swept;
 
-  // Starts a new attempt at the first page.
+  // Starts listing the partitions again from the first page.
   void restart();
   void begin(std::optional<std::int64_t> from);
   void complete();
@@ -45,8 +50,9 @@ struct DiscoveryPass {
 
 struct WindowEngine::State {
   struct Call {
-    std::vector<std::pair<detail::Partition*, std::uint32_t>> partitions;  // with generation at request time
-    std::int64_t issued_at = detail::kNever;                               // safe time at request time
+    // The partitions being read, each with its `generation` at the time of the request, to detect a deletion.
+    std::vector<std::pair<detail::Partition*, std::uint32_t>> partitions;
+    std::int64_t issued_at = detail::kNever;  // the broker's latest reported time when the request was issued
   };
 
   explicit State(EngineSettings given) : settings(std::move(given)), table(settings.trim_erased) {}
@@ -73,36 +79,41 @@ struct WindowEngine::State {
   FetchAction make_fetch(const std::vector<detail::Partition*>& batch);
   void update_complete_through();
 
-  // Returns the timestamp before which records are committed or being committed.
+  // Returns the timestamp before which records are committed to the lake, or being committed.
   std::int64_t filter() const;
   detail::TimeRange wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
-  // Returns the read-ahead limit. Partitions whose frontier has reached it are not fetched.
+  // Returns the timestamp that limits reading ahead. A partition that has been read up to it is not fetched.
   std::int64_t horizon() const;
   std::int64_t known_safe() const { return pass.highest_safe.value_or(detail::kNever); }
 
   EngineSettings settings;
   EngineState phase = EngineState::filling;
-  bool awaiting_completion = false;  // an intent, upload, commit or checkpoint is outstanding
+  bool awaiting_completion = false;  // waiting for a step of a window's commit, or a checkpoint, to finish
   bool missing = false;
   bool deleted = false;
-  bool resumed = false;  // the run began with a committed window
+  bool resumed = false;  // a window had already been committed to the lake when this engine started
   bool idle_pending = false;
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
 
-  std::uint64_t k = 0;  // last committed window
+  std::uint64_t k = 0;  // number of the last window committed to the lake
   std::optional<std::int64_t> committed_end;
   std::optional<std::int64_t>
-      t_prev;  // start of the open window; unset until `latest` has chosen a starting point
-  std::int64_t ceiling = detail::kForever;  // exclusive limit on buffered timestamps under memory pressure
-  std::int64_t unreported_from = detail::kForever;  // see Committed; only until the first complete pass
+      t_prev;  // start time of the open window; unset until the setting `latest` has chosen one
+  // Under memory pressure, records with this timestamp or a later one are not buffered.
+  std::int64_t ceiling = detail::kForever;
+  // After a restore from a backup, the time from which the lake may lack records that no manifest reports as
+  // lost. Used only until the partitions have been listed once.
+  std::int64_t unreported_from = detail::kForever;
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
-  WindowBounds closing;                         // the window being committed
-  std::shared_ptr<const WindowPlan> plan;       // its plan, until the upload is issued
-  std::vector<LostRange> closing_lost;          // its lost ranges
-  std::optional<std::int64_t> lost_only_since;  // safe time since which the open window has only a loss
+  WindowBounds closing;                    // number and time range of the window being committed to the lake
+  std::shared_ptr<const WindowPlan> plan;  // the records of the window being committed, until their upload
+  // The offset ranges that the window being committed reports as removed from the log before they were read.
+  std::vector<LostRange> closing_lost;
+  // The broker time since which the open window has had lost offsets to report, but no records.
+  std::optional<std::int64_t> lost_only_since;
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
 

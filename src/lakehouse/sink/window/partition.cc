@@ -36,7 +36,8 @@ bool weighs_at_least(const PartitionOrder& buffered, std::uint64_t weight, std::
   return false;
 }
 
-// A merge by timestamp, which a partition joins when its first record is reached.
+// Merges the partitions' buffered records by timestamp until their size reaches `weight`. A partition joins
+// the merge only when its first record is reached.
 WeightCut cut_at_weight(const PartitionOrder& buffered, std::uint64_t weight) {
   struct Cursor {
     std::int64_t ts;

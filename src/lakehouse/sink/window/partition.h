@@ -19,15 +19,16 @@ inline constexpr std::int64_t kForever = std::numeric_limits<std::int64_t>::max(
 
 struct Partition;
 
-// Partitions by a timestamp, then by name. The engine's steps read only the start of such an order, so that
-// their cost does not grow with the number of partitions.
+// An element of a set of partitions that is sorted by a timestamp, then by name. The sink reads only the
+// start of such a set, so that its cost does not grow with the number of partitions.
 using TimedPartition = std::pair<std::int64_t, Partition*>;
 struct ByTimeAndName {
   bool operator()(const TimedPartition& a, const TimedPartition& b) const;
 };
 using PartitionOrder = std::set<TimedPartition, ByTimeAndName>;
 
-// A partition's entry in at most one order.
+// A partition's membership in at most one sorted set of partitions (PartitionOrder), so that it can be moved
+// or removed without a search.
 class OrderEntry {
  public:
   void move_to(PartitionOrder& order, TimedPartition entry);
@@ -41,31 +42,34 @@ class OrderEntry {
 struct Partition {
   std::string name;
   std::optional<Uuid> id;
-  std::uint64_t next = 0;  // read position
+  std::uint64_t next = 0;  // the next offset to read
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
   std::int64_t created_at = 0, last_write_at = 0;
   std::int64_t read_up_to = kNever;    // lower bound on the timestamps of unread records
-  std::int64_t caught_up_at = kNever;  // safe time at which no unread record remained
+  std::int64_t caught_up_at = kNever;  // the latest broker time at which no record was left to read
   std::uint64_t first_seen_attempt = 0;
-  std::uint32_t generation = 0;  // incremented on deletion, to invalidate in-flight reads
+  std::uint32_t generation = 0;  // incremented when the partition is deleted, to invalidate in-flight reads
   bool position_pending = false;
-  bool removed = false;                     // its tombstone has been read
-  bool replaying = false;                   // `next` may be below committed or skipped records
-  bool from_checkpoint = false;             // the initial position came from a checkpoint
-  bool in_flight = false;                   // a fetch or a seek
-  bool parked = false;                      // the last fetch made no progress; retry after an idle wait
-  std::int64_t incarnation_start = kNever;  // older buffered records belong to an earlier incarnation
-  RecordList buffer;                        // in timestamp order
+  bool removed = false;    // the broker has reported the partition as deleted
+  bool replaying = false;  // reading may be at offsets that were already committed to the lake, or skipped
+  bool from_checkpoint = false;  // the initial read offset came from a checkpoint
+  bool in_flight = false;        // a fetch, or a search for an offset by time, is outstanding
+  bool parked = false;           // the last fetch made no progress; retry after the polling interval
+  // Buffered records older than this belong to a deleted partition of the same name.
+  std::int64_t incarnation_start = kNever;
+  RecordList buffer;  // records read but not yet assigned to a closed window, in timestamp order
   OrderEntry by_frontier, by_first_record;
 
   bool caught_up() const { return !position_pending && static_cast<std::int64_t>(next) > last_offset; }
 };
 
-// Both take partitions ordered by their first buffered record, and visit only the oldest `weight` of records.
-// Returns whether the records older than `cap` weigh at least `weight`.
+// Returns whether the buffered records older than `cap` have a total size (weight_of()) of at least `weight`.
+// Like cut_at_weight(), it takes partitions ordered by their first buffered record, and visits only the
+// oldest `weight` of records.
 bool weighs_at_least(const PartitionOrder& buffered, std::uint64_t weight, std::int64_t cap);
-// Returns the timestamp at which the records reach `weight`, and the next one, or kForever if none follows.
+// The timestamp at which the buffered records, oldest first, reach a given total size, and the next higher
+// timestamp among them, or kForever if there is none.
 struct WeightCut {
   std::int64_t last = kNever, next = kForever;
 };

@@ -8,7 +8,8 @@
 namespace queen::sink::detail {
 namespace {
 
-// A partition last written this long before the window start has no record in it and needs no seek.
+// A partition last written this long before the open window's start has no record for that window, so reading
+// starts at its end without a search by timestamp.
 constexpr std::int64_t kColdUs = 1'000'000;
 
 std::uint64_t after(std::int64_t last_offset) {
@@ -19,7 +20,8 @@ bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uui
   return known && named && *known != *named;
 }
 
-// Returns true if the partition was deleted, and possibly recreated, since discovery reported it.
+// Returns true if a fetch response shows that the partition was deleted, and possibly recreated, since it was
+// listed.
 bool was_deleted(const Partition& partition, const FetchedEntry& entry) {
   if (entry.error == kErrorUnknown) return true;
   if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
@@ -54,14 +56,16 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
     partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
     partition.last_offset = std::max(partition.last_offset, row.last_offset);
     partition.log_start = std::max(partition.log_start, row.log_start);
-    // An in-flight read may still return the trimmed records, so wait for its response.
+    // Skip the offsets that retention has removed, and record them as lost. If a read is in flight, wait for
+    // its response, which may still hold them.
     if (!partition.in_flight) skip_trimmed(partition);
   }
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, page.safe_time);
   reorder(partition);
 }
 
-// Returns false if the partition is idle, and its position has gone to the log instead.
+// Initialises `partition` from its first row in a listing. Returns false if it is idle and needs no full
+// state; only its read offset is then kept, in the PositionLog.
 bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const PageContext& page) {
   partition.name = row.name;
   partition.created_at = row.created_at;
@@ -92,7 +96,8 @@ bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const 
   return !idle;
 }
 
-// Chooses the read position of a partition that has none. The first rule that applies wins.
+// Chooses the offset at which to start reading a partition that has no saved offset. The first rule that
+// applies wins.
 void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
   if (page.from_log_start) {
     partition.next = row.log_start;
@@ -171,7 +176,8 @@ void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation,
   if (entry.deferred || generation != partition.generation) return;
   INVARIANT(!partition.position_pending, "{} was fetched before its seek", partition.name);
   if (was_deleted(partition, entry)) {
-    // Discovery will find a recreated partition, because all its records are newer than the last pass.
+    // Treat the deleted partition's unread offsets as lost. If it was recreated, the next listing of
+    // partitions finds it, because all its records are newer than the last listing.
     partition.log_start = after(partition.last_offset);
     skip_trimmed(partition);
   } else if (entry.error == kErrorOutOfRange) {
@@ -187,7 +193,8 @@ void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation,
     skip_trimmed(partition);
     if (!progress && partition.next == before && !partition.caught_up()) partition.parked = true;
   }
-  // If discovery reported newer records during the fetch, the partition is not caught up.
+  // If a listing of partitions reported newer records during the fetch, the partition still has records to
+  // read.
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
   reorder(partition);
 }
@@ -201,8 +208,8 @@ void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entr
     return;
   }
   if (partition.next > entry.high_watermark) {
-    // The log is shorter than discovery reported, so the partition has been recreated. (A position restored
-    // from a node that is ahead of this one exceeds last_offset and is never fetched.)
+    // The partition ends before the offset that its listing reported, so it has been recreated. (An offset
+    // restored from a node that is ahead of this one exceeds `last_offset` and is never fetched.)
     if (partition.last_offset >= static_cast<std::int64_t>(partition.next))
       record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
     partition.next = entry.high_watermark;
@@ -218,7 +225,8 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Time
   records = records.split_off(std::find_if(records.begin(), records.end(), unread));
   if (records.empty()) return false;
   for (const RecordView record : records) {
-    // A gap before wanted.from belongs to a window that is already closed.
+    // Record missing offsets as lost, unless they are older than `wanted.from` and so belong to a window that
+    // is already closed.
     if (record.offset > partition.next && record.ts >= wanted.from)
       record_loss(partition, partition.next, record.offset - 1);
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
@@ -306,13 +314,15 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   if (partitions_.empty()) return std::nullopt;
   std::int64_t smallest = reading_from().value_or(kForever);
   if (!open_.parked.empty()) smallest = std::min(smallest, open_.parked.begin()->first);
-  // A complete pass that began after a partition was first seen would have reported any record since its
-  // `since`. Newer records are after the pass's safe time.
+  // Stop tracking fully read partitions that are known to be read up to the `safe_time` of the last complete
+  // listing. If that listing began after a partition was first seen, it would have reported any unread record
+  // older than that time.
   std::erase_if(open_.caught_up, [&](const Partition* partition) {
     return partition->first_seen_attempt < pass.attempt || partition->caught_up_at >= pass.safe_time;
   });
   for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
-  // Those removed are covered by every later pass, and no caller needs a value above the safe time.
+  // The fully read partitions that are no longer tracked count as read up to the listing's `safe_time`. Every
+  // later listing covers them too, and no caller needs a higher value.
   const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
   INVARIANT(unread + open_.caught_up.size() <= partitions_.size(),
             "{} unread and {} caught up of {} partitions", unread, open_.caught_up.size(),
@@ -381,7 +391,7 @@ WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
 void PartitionTable::evict_from(std::int64_t from) {
   for (auto at = buffered_.begin(); at != buffered_.end();) {
     Partition* partition = (at++)->second;
-    if (partition->in_flight) continue;  // the response continues from the current position
+    if (partition->in_flight) continue;  // do not rewind: the pending fetch continues from the current offset
     RecordList& buffer = partition->buffer;
     RecordList later = buffer.split_off(buffer.lower_bound(std::max(from, partition->incarnation_start)));
     if (later.empty()) continue;
@@ -445,9 +455,11 @@ std::optional<Checkpoint> PartitionTable::idle_positions(std::uint64_t k, std::i
 Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) {
   Checkpoint checkpoint{k, t_end, {}};
   for (const auto& [name, partition] : partitions_) {
-    // Without a position the next owner seeks again, as this one would have.
+    // Save nothing for a partition whose offset is still being searched for by timestamp. The next node to
+    // run this sink searches again.
     if (partition.position_pending) continue;
-    // Its position may be past a loss that take_window() has kept for a later window.
+    // Save nothing for a partition that is newer than the window and has already lost its first offsets. Its
+    // read offset may be past a loss that only a later window reports.
     if (partition.created_at >= t_end && partition.log_start > 0) continue;
     const auto own = partition.buffer.lower_bound(partition.incarnation_start);
     const bool waiting = own != partition.buffer.end();
@@ -503,7 +515,8 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     range.from = named ? restored->second.offset : logged->offset;
     if (range.from <= range.to) add_unverified({range, range.from, true});
   } else {
-    // Its last record, at least, belongs in the lake.
+    // Nothing is known about this deleted partition, but its last write is recent enough that its last
+    // record, at least, belongs in the lake. Note its offsets as possibly lost.
     add_unverified({range, std::min(row.log_start, range.to)});
   }
 }

@@ -20,19 +20,21 @@
 
 namespace queen::sink::detail {
 
-// Engine state needed to merge one discovery page.
+// What PartitionTable::merge() needs to know to process one page of a listing of the queue's partitions.
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
-  bool from_log_start = false;              // applies to partitions without a checkpoint position
-  std::optional<std::int64_t> t_prev;       // start of the open window, before this page
-  bool inherited = false;                   // an earlier run may have committed records of its partitions
-  std::int64_t unreported_from = kForever;  // see Committed
+  bool from_log_start = false;         // read partitions without a saved offset from their first retained one
+  std::optional<std::int64_t> t_prev;  // start time of the open window, before this page was processed
+  bool inherited = false;  // an earlier run of the sink may have committed records of the listed partitions
+  // After a restore from a backup, the time from which the lake may lack records that no manifest reports as
+  // lost.
+  std::int64_t unreported_from = kForever;
 };
 
-// The last complete discovery pass.
+// The last complete listing of the queue's changed partitions.
 struct CompletePass {
-  std::uint64_t attempt = 0;  // 0 = none yet
+  std::uint64_t attempt = 0;  // number of the attempt that completed the listing; 0 = none yet
   std::int64_t safe_time = kNever;
 };
 
@@ -41,7 +43,7 @@ struct TimeRange {
   std::int64_t from = kNever, end = kForever;
 };
 
-// The memory that a PartitionTable takes for a restored position.
+// Returns the memory that a PartitionTable uses for one partition's read offset restored from a checkpoint.
 inline std::uint64_t restored_bytes_of(const CheckpointPosition& position) {
   return 2 * (sizeof position + position.partition.size());
 }
@@ -55,49 +57,61 @@ class PartitionTable {
   std::uint64_t restored_bytes() const {
     return restored_bytes_ + log_.count(Use::restored) * PositionLog::kEntryBytes;
   }
-  // Called after a pass over all partitions.
+  // Drops the offsets restored from a checkpoint's PositionLog whose partitions no longer exist. Call after
+  // all partitions have been listed.
   void forget_undiscovered() { log_.erase_restored(); }
-  // See WindowEngine::limit_named_partitions().
+  // Once more than `count` partitions have their full state in memory, idle ones keep only their read offset.
   void limit_rows(std::size_t count) { rows_max_ = count; }
   void merge(const ChangedRow& row, const PageContext& page);
-  // Called at the end of a pass. Records older than `t_prev` are already committed or skipped.
+  // Processes the deleted partitions that the last page of a listing reports. Records older than `t_prev` are
+  // already committed to the lake, or skipped.
   void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
-  // Buffers the fetched records within `wanted`. Older records are already committed and are dropped; newer
-  // ones stay unread. `issued_at` is the safe time when the fetch was issued.
+  // Buffers the fetched records whose timestamps are within `wanted`. Older records are already in the lake
+  // and are dropped; newer ones stay unread. `issued_at` is the broker's latest reported time when the fetch
+  // was issued.
   void apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry, TimeRange wanted,
                    std::int64_t issued_at);
   // Makes the partition fetchable again after a failed call.
   void release(Partition& partition);
-  // Applies the result of a seek. `offset` is nullopt if the seek failed.
+  // Sets the partition's read offset to the result of a search by timestamp. `offset` is nullopt if the
+  // search failed.
   void apply_seek(Partition& partition, std::uint32_t generation, std::optional<std::uint64_t> offset,
                   std::int64_t issued_at);
   void unpark_all();
-  // The queue was deleted: every unread record is lost, and reads in flight are ignored.
+  // Called when the queue was deleted. Marks every unread record as lost, and ignores the reads in flight.
   void drop_unread(std::int64_t safe_time);
 
-  // Returns the smallest frontier, or nullopt if there are no partitions. Removes caught-up partitions from
-  // future scans, so that idle partitions cost nothing.
+  // Returns the timestamp before which the records of all partitions have been read, or nullopt if there are
+  // no partitions. Removes fully read partitions from future scans, so that idle partitions cost nothing.
   std::optional<std::int64_t> queue_frontier(const CompletePass& pass);
-  // Returns the smallest frontier among the partitions that have unread records and are not parked.
+  // Returns the timestamp before which all records have been read, counting only the partitions that have
+  // unread records and are not waiting to retry a fetch.
   std::optional<std::int64_t> reading_from() const;
-  // Return the first `count` partitions ready for a seek (by name) or a fetch (by frontier, then name).
+  // seek_candidates() returns the first `count` partitions, by name, whose start offset must be searched for
+  // by timestamp. fetch_candidates() returns the first `count` that can be fetched, those furthest behind
+  // first.
   std::vector<TimedPartition> seek_candidates(std::size_t count) const;
   std::vector<TimedPartition> fetch_candidates(std::size_t count) const;
 
-  std::optional<std::int64_t> min_timestamp() const;     // over buffered records
-  std::optional<std::int64_t> median_timestamp() const;  // by weight
-  // Returns whether the buffered records older than `cap` weigh at least `target`, which must not change.
+  std::optional<std::int64_t> min_timestamp() const;     // the oldest timestamp among the buffered records
+  std::optional<std::int64_t> median_timestamp() const;  // the timestamp that halves the buffered bytes
+  // Returns whether the buffered records older than `cap` have a total size of at least `target`. `target`
+  // must be the same in every call, because a negative result is cached.
   bool fills(std::uint64_t target, std::int64_t cap) const;
-  // Returns the earliest end of a window that weighs `target`, or kForever if that takes every record.
+  // Returns the earliest end time at which the buffered records before it have a total size of `target`, or
+  // kForever if that takes every record.
   std::int64_t size_end(std::uint64_t target) const { return cut_at_weight(buffered_, target).next; }
-  // Removes and returns the records older than bounds.t_end, and the lost ranges. A range is kept for later
-  // if it follows a record that stays buffered, or if its partition was created after the window.
+  // Removes and returns the contents of a window: the buffered records older than bounds.t_end, and the
+  // offset ranges to report as lost. A range is kept for a later window if it follows a record that stays
+  // buffered, or if its partition was created after this window.
   WindowPlan take_window(const WindowBounds& bounds);
-  // Drops buffered records at or after `from`, to be reread later. Keeps those known to have left the log.
+  // Drops the buffered records with a timestamp of `from` or later, to be read again. Keeps those that the
+  // broker's log is known to have no more.
   void evict_from(std::int64_t from);
-  // Adds lost ranges for a later window to report.
+  // Adds offset ranges that left the log before they reached the lake, for a later window to report.
   void keep_lost(std::vector<LostRange> lost);
-  // Lost ranges that may overlap committed windows. take_window() reports any that were not taken.
+  // Adds offset ranges that have left the log, but may already be in the lake. take_window() reports them as
+  // lost, unless take_unverified_lost() has taken them for checking.
   void keep_unverified_lost(const OffsetRanges& lost);
   std::vector<RemovedRange> take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
   bool has_unverified_lost() const { return !unverified_lost_.empty(); }
@@ -105,13 +119,15 @@ class PartitionTable {
   bool buffers_removed_records() const;
   bool has_lost(std::int64_t created_before = kForever) const;
   const OffsetRanges& verified_lost() const { return lost_; }
-  // Records in the log that were below a partition's first position.
+  // Returns how many records were still in the log, but below the offset at which the sink began to read
+  // their partition.
   std::uint64_t skipped() const { return skipped_; }
-  // Drops rows whose records are all before `t_end` and committed: those of removed partitions, and above the
-  // limit all of them.
+  // Frees the state of the partitions whose records are all committed and older than `t_end`: that of deleted
+  // partitions always, and that of the others if there are more than limit_rows() allows.
   void prune(std::int64_t t_end);
   Checkpoint positions(std::uint64_t k, std::int64_t t_end);
-  // The same without the rows; nullopt if every partition has one.
+  // Returns a checkpoint with the read offsets of the idle partitions, of which nothing else is kept in
+  // memory, or nullopt if there are no such partitions.
   std::optional<Checkpoint> idle_positions(std::uint64_t k, std::int64_t t_end);
   void on_positions_stored() { log_.on_stored(); }
   Baseline baseline(std::int64_t created_before) const;
@@ -122,7 +138,8 @@ class PartitionTable {
  private:
   using Use = PositionLog::Use;
 
-  // Must follow every change of a partition's position or buffer.
+  // Moves the partition to its place in the sorted sets of partitions. Must follow every change of its read
+  // offset or buffer.
   void reorder(Partition& partition);
   bool add_row(Partition& partition, const ChangedRow& row, const PageContext& page);
   void set_position(Partition& partition, const ChangedRow& row, const PageContext& page);
@@ -143,19 +160,25 @@ class PartitionTable {
   TrimErased trim_erased_;
   std::unordered_map<std::string, Partition> partitions_;
   std::unordered_map<std::string, CheckpointPosition>
-      restored_;  // consumed when discovery reports the partition
+      // Read offsets from a checkpoint, by partition name; each is removed once its partition is listed.
+      restored_;
   std::uint64_t restored_bytes_ = 0;
   PositionLog log_;
   std::size_t rows_max_ = SIZE_MAX;
   struct {
-    PartitionOrder seeking, reading, parked;   // with unread records, by frontier
-    std::unordered_set<Partition*> caught_up;  // but perhaps not with the last pass
+    // The partitions with unread records, by the time up to which they have been read: those that need a
+    // search for their start offset, those that can be fetched, and those that wait to retry a fetch.
+    PartitionOrder seeking, reading, parked;
+    // Fully read partitions that may not yet be known to be read up to the time of the last complete listing.
+    std::unordered_set<Partition*> caught_up;
   } open_;
-  PartitionOrder buffered_;                     // by their first buffered record
-  mutable std::int64_t unfilled_cap_ = kNever;  // fills() is known to be false up to here
+  PartitionOrder buffered_;  // the partitions with buffered records, by their oldest buffered timestamp
+  // Caches fills(): the buffered records older than this time are known not to fill a window.
+  mutable std::int64_t unfilled_cap_ = kNever;
   std::vector<LostRange> lost_;
   std::vector<RemovedRange> unverified_lost_;
-  // End offsets, by id, of the partitions replaced during this pass. Their tombstones arrive at its end.
+  // The end offsets, by partition id, of the partitions that the current listing found recreated under the
+  // same name. The listing reports their deletion only on its last page.
   std::unordered_map<std::string, std::uint64_t> replaced_;
   std::uint64_t skipped_ = 0;
   std::uint64_t weight_ = 0;

@@ -7,7 +7,8 @@
 namespace queen::sink::detail {
 namespace {
 
-// A full part has this many times the changes that a checkpoint may have inline.
+// A separate object of a checkpoint (a part) holds at most this many times the offset changes that the
+// checkpoint itself may hold.
 constexpr std::size_t kPartGrowth = 32;
 
 }  // namespace
@@ -89,7 +90,8 @@ void PositionLog::clear_changed() {
 void PositionLog::add_to(Checkpoint& checkpoint, std::size_t inline_max) {
   const bool adds_parts = changed_.size() > inline_max;
   const std::size_t part_max = kPartGrowth * inline_max;
-  // Every part counts as full, which also limits the requests of a new owner.
+  // Rewrite all offsets once the stored changes exceed twice the number of partitions. Every stored object
+  // (part) counts as full, which also limits the requests needed to restore the checkpoint.
   if (adds_parts && parts_.size() * part_max + changed_.size() > 2 * entries_.size()) {
     parts_.clear();
     changed_.clear();

@@ -16,34 +16,39 @@
 
 namespace queen::sink::detail {
 
-// Keys come from position_key(). Not thread-safe.
+// The sink's read offset in each partition of a large queue, and which offsets have changed since they were
+// last stored. Keys come from position_key(). Not thread-safe.
 class PositionLog {
  public:
-  // The most memory that a position takes.
+  // The most memory that one partition's read offset takes.
   static constexpr std::uint64_t kEntryBytes = 58;
 
   enum class Use : std::uint8_t {
-    restored,  // discovery has not reported the partition in this run, and windows may have passed the offset
-    idle,      // the offset is exact
-    tracked,   // the PartitionTable has a row for the partition
+    // From a checkpoint, and the partition has not been listed since. Windows committed after the checkpoint
+    // may have passed the offset.
+    restored,
+    idle,     // the partition has nothing to read, and this offset, which is exact, is all that is kept of it
+    tracked,  // the PartitionTable has the partition's full state, including its current offset
   };
   struct Entry {
     std::uint64_t offset : 61 = 0;
     Use use : 2 = Use::restored;
-    bool changed : 1 = false;  // since the last part
+    bool changed : 1 = false;  // the offset has changed since it was last put into a checkpoint part
   };
 
-  // Every part must have its changes.
+  // Loads the read offsets of `checkpoint`. The contents of each of its separately stored parts must already
+  // be loaded.
   void restore(const Checkpoint& checkpoint);
   void put(const Uuid& key, std::uint64_t offset, Use use);
-  // Both return the entry as it was.
+  // track() marks a partition's offset as one that the PartitionTable now maintains, and erase() removes it.
+  // Both return the previous entry.
   std::optional<Entry> track(const Uuid& key);
   std::optional<Entry> erase(const Uuid& key);
   void erase_restored();
   std::size_t count(Use use) const { return counts_[static_cast<std::size_t>(use)]; }
 
-  // Sets the parts and the changes of `checkpoint`. More than `inline_max` changes become new parts. A part
-  // carries its changes until on_stored().
+  // Adds the changed read offsets to `checkpoint`. If there are more than `inline_max`, they go into new
+  // parts, which are stored as separate objects. A part's contents stay in memory until on_stored().
   void add_to(Checkpoint& checkpoint, std::size_t inline_max);
   void on_stored();
 
@@ -58,7 +63,8 @@ class PositionLog {
 
   boost::unordered_flat_map<Uuid, Entry, Hash> entries_;
   std::array<std::size_t, 3> counts_{};
-  std::vector<Uuid> changed_;  // also the erased keys; may have repeats
+  // Partitions whose offset changed or was erased since the last part; may repeat.
+  std::vector<Uuid> changed_;
   std::vector<CheckpointPart> parts_;
 };
 

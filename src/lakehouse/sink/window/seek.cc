@@ -8,7 +8,8 @@
 namespace queen::sink {
 namespace {
 
-constexpr std::uint64_t kProbeBytes = 4096;  // the broker returns at least one record regardless
+// The byte limit of each fetch of the search. The broker returns at least one record regardless.
+constexpr std::uint64_t kProbeBytes = 4096;
 
 }  // namespace
 
@@ -42,7 +43,8 @@ void Seek::on_response(const FetchedEntry& entry) {
     out_of_range(entry);
     return choose();
   }
-  // An empty response does not narrow the range. Repeat the probe, because choose() would skip this offset.
+  // An empty response does not narrow the search. Fetch the same offset again, because choose() would move on
+  // to another one.
   if (entry.records.empty()) {
     if (probes_ >= probes_max_) give_up();
     return;
@@ -72,8 +74,8 @@ void Seek::out_of_range(const FetchedEntry& entry) {
   hi_ = std::min(hi_, head_);
 }
 
-// Searches backwards in doubling steps until it finds a record before t, because most targets are recent.
-// Then bisects.
+// Chooses the next offset to fetch. Searches backwards from the partition's end in doubling steps until it
+// finds a record older than the target time, because most targets are recent. Then bisects.
 void Seek::choose() {
   if (hi_ <= floor_ || lo_ + 1 >= hi_) {
     state_ = State::found;

@@ -42,7 +42,8 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
     const bool any = smallest && *smallest < cap;
     if (!any) {
       if (!at_boundary) return out;
-      // All empty periods at once, because a pointer may be from any time.
+      // Skip all hours or days without records in one step, because the last committed window may have ended
+      // arbitrarily long ago.
       out.t_prev = std::max(cap, align_floor(settings.align, std::min(known, smallest.value_or(kForever))));
       continue;
     }

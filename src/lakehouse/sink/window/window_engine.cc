@@ -59,7 +59,8 @@ void WindowEngine::adopt_finished() {
             "adopt_finished() called in phase {}", static_cast<int>(s.phase));
   // Discard the window's buffered records, which the uploaded objects already contain.
   if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
-  // The adopted manifest lacks the losses found since it was written, so the next one reports them.
+  // The manifest that the earlier run uploaded lacks the lost offsets found since then, so keep them for the
+  // next window's manifest.
   s.table.keep_unverified_lost(std::exchange(s.closing_lost, {}));
   s.plan.reset();
   s.phase = EngineState::commit;
@@ -80,7 +81,8 @@ std::optional<Checkpoint> WindowEngine::checkpoint() {
   INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
   State& s = *state_;
   if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
-  s.next_checkpoint.reset();  // it may refer to parts that this one replaces
+  // Drop any checkpoint that is waiting to be written: it may refer to stored objects that this one replaces.
+  s.next_checkpoint.reset();
   return s.table.positions(s.k, *s.committed_end);
 }
 
@@ -198,7 +200,8 @@ std::uint64_t WindowEngine::records_skipped() const {
   return state_->resumed ? 0 : state_->table.skipped();
 }
 std::vector<RemovedRange> WindowEngine::take_unverified_lost() {
-  // A window that is being committed may hold some of them.
+  // Return no possibly lost offsets while a window is being committed, because that window may hold some of
+  // them.
   return state_->phase == EngineState::filling ? state_->table.take_unverified_lost()
                                                : std::vector<RemovedRange>();
 }
@@ -223,7 +226,8 @@ void WindowEngine::add_lost(OffsetRanges lost) {
   state_->table.keep_lost(std::move(lost));
 }
 std::uint64_t WindowEngine::uncommitted_lost() const {
-  // During a redo, the objects of the first attempt may hold what the log no longer has.
+  // Count nothing as lost while finishing a window of an earlier run: the objects that it uploaded may hold
+  // records that the log no longer has.
   return state_->redo ? 0 : count_of(state_->table.verified_lost()) + count_of(state_->closing_lost);
 }
 OffsetRanges WindowEngine::uncommitted_lost_ranges() const {

@@ -22,73 +22,87 @@
 
 namespace queen::sink {
 
-// The owner of an engine resolves `new_queues` to one of the other two.
+// Where a sink starts reading a queue that it has not copied before. The caller resolves `new_queues` to
+// `latest` or `earliest` before it creates a WindowEngine.
 enum class StartFrom : std::uint8_t { latest, earliest, new_queues };
 
-// Minimum byte limit for each entry of a fetch.
+// The smallest byte limit that a fetch gives to one partition.
 inline constexpr std::uint64_t kFetchEntryBytesMin = 4096;
 
 struct EngineSettings {
-  std::uint64_t target_bytes = 128ULL << 20;  // measured by weight_of()
-  std::int64_t max_window_us = 300'000'000;   // on the broker's clock
+  std::uint64_t target_bytes = 128ULL << 20;  // size at which a window of records closes, by weight_of()
+  std::int64_t max_window_us = 300'000'000;  // age at which a window of records closes, on the broker's clock
   std::int64_t guard_us = 5'000'000;
   Align align = Align::hour;
   StartFrom start = StartFrom::latest;
-  std::size_t fetch_calls_max = 4;                                   // in flight
-  std::size_t seeks_max = 4;                                         // in flight
-  std::size_t fetch_entries_max = kDefaultBounds.fetch_entries;      // per call
-  std::uint64_t fetch_bytes_max = kDefaultBounds.fetch_entry_bytes;  // per entry
-  // Payload bytes per call, divided among its entries. Bounds the memory used by in-flight fetches.
+  std::size_t fetch_calls_max = 4;  // most fetches in flight at once
+  std::size_t seeks_max = 4;        // most searches for an offset by timestamp in flight at once
+  std::size_t fetch_entries_max = kDefaultBounds.fetch_entries;      // most partitions in one fetch
+  std::uint64_t fetch_bytes_max = kDefaultBounds.fetch_entry_bytes;  // most bytes fetched for one partition
+  // The most payload bytes of one fetch, divided among its partitions. Bounds the memory used by in-flight
+  // fetches.
   std::uint64_t fetch_call_bytes_max = 32ULL << 20;
   std::uint32_t discovery_page = kDefaultBounds.discovery_page;
   std::int64_t discovery_slack_us = 2'000'000;
-  std::uint64_t checkpoint_every = 20;  // windows; 0 = no checkpoints
+  std::uint64_t checkpoint_every = 20;  // save the read offsets after this many committed windows; 0 = never
   TrimErased trim_erased = {};
 };
 
-// The state read from the KV store and the bucket after the lease was acquired.
+// The sink's progress on a queue, as read from the KV store and the bucket after this node acquired the
+// queue's lease.
 struct RestorePoint {
   std::optional<Committed> committed;
-  std::optional<Intent> intent;            // ignored unless k == committed.k + 1
-  std::optional<Checkpoint> checkpoint;    // ignored unless k <= committed.k
-  std::optional<std::int64_t> start = {};  // the stored starting point of `latest`, µs
+  // The window that an earlier run began to commit. Ignored unless it directly follows the last committed
+  // one.
+  std::optional<Intent> intent;
+  // The saved read offsets. Ignored if they are from a window later than the last committed one.
+  std::optional<Checkpoint> checkpoint;
+  std::optional<std::int64_t> start = {};  // the start time that the setting `latest` chose earlier, in µs
 };
 
-// Actions, each annotated with its completion method.
-struct DiscoverAction {  // on_discovered or on_discovery_failed
+// The actions that the engine asks its caller to perform. The comment on each names the method that the
+// caller invokes when it is done.
+struct DiscoverAction {  // lists changed partitions; then call on_discovered() or on_discovery_failed()
   ChangedRequest request;
 };
-struct FetchAction {  // on_fetched or on_fetch_failed
+struct FetchAction {  // reads records from partitions; then call on_fetched() or on_fetch_failed()
   std::uint64_t call = 0;
   std::vector<FetchRequest> requests;
 };
-struct SeekAction {  // on_seek_done
+struct SeekAction {  // searches a partition for an offset by timestamp; then call on_seek_done()
   std::uint64_t seek = 0;
   std::string partition;
   SeekBounds bounds;
   std::int64_t t = 0;  // find the first offset at or after this time, in µs
   std::optional<Uuid> id = {};
 };
-struct IntentAction {  // on_intent_written; never for a redo
+// Durably records the window that is about to be uploaded; then call on_intent_written(). Not issued for a
+// window that an earlier run has already recorded.
+struct IntentAction {
   WindowBounds bounds;
   std::uint64_t records = 0;
-  OffsetRanges offsets = {};  // lost ranges, then those of the records
+  OffsetRanges offsets = {};  // the window's offset ranges: first the lost ones, then those of its records
   std::size_t lost_ranges = 0;
-  const WindowPlan* plan = nullptr;  // valid until the completion
+  const WindowPlan* plan = nullptr;  // the window's records; valid until on_intent_written()
 };
-struct UploadAction {                      // on_uploaded, or adopt_finished if a redo finds its manifest
-  std::shared_ptr<const WindowPlan> plan;  // the engine keeps no reference
-  std::optional<Intent> redo;              // if set, check for its manifest first and use its format
+// Uploads a window's records; then call on_uploaded(), or adopt_finished() if an earlier run has already
+// uploaded the window's manifest.
+struct UploadAction {
+  std::shared_ptr<const WindowPlan> plan;  // the records to upload; the engine keeps no reference to them
+  // Set if an earlier run began to commit this window. Check first whether its manifest exists, and use the
+  // file format recorded here.
+  std::optional<Intent> redo;
 };
-struct CommitAction {  // on_committed
+struct CommitAction {  // marks the uploaded window `k` as committed; then call on_committed()
   std::uint64_t k = 0;
   std::int64_t t_end = 0;
 };
-struct CheckpointAction {  // on_checkpoint_done; best effort
+struct CheckpointAction {  // saves the read offsets, best effort; then call on_checkpoint_done()
   Checkpoint checkpoint;
 };
-struct IdleAction {};  // wait one discovery interval, then on_idle_done
-// take_actions() returns seeks, fetches and discovery in that order. Any other action is returned alone.
+struct IdleAction {};  // waits for one polling interval; then call on_idle_done()
+// take_actions() may return seeks, fetches and a listing of partitions together, in that order. Any other
+// action is returned alone.
 using Action = std::variant<DiscoverAction, IntentAction, UploadAction, CommitAction, CheckpointAction,
                             IdleAction, SeekAction, FetchAction>;
 
@@ -96,79 +110,91 @@ enum class EngineState : std::uint8_t { filling, intent, upload, commit };
 
 struct EngineStatus {
   EngineState state = EngineState::filling;
-  std::uint64_t k = 0;                            // last committed window; 0 = none
-  std::optional<std::int64_t> t_end;              // end of window k
-  std::optional<std::int64_t> complete_through;   // µs; the lake has every older record
-  std::optional<std::int64_t> safe_time;          // highest that any discovery reported
-  std::optional<std::int64_t> lag_us;             // max(0, safe_time - complete_through), when both are known
-  bool redo = false;                              // a window of an earlier owner is being finished
-  std::uint64_t buffered_weight = 0;              // records not yet in a closed window
-  std::uint64_t closed_weight = 0;                // a closed window, until its upload is issued
-  std::uint64_t checkpoint_bytes = 0;             // restored positions that no discovered partition has used
-  std::size_t partitions = 0;                     // with a position
-  std::optional<std::uint64_t> swept_partitions;  // the same, after the last complete pass
+  std::uint64_t k = 0;                           // number of the last window committed to the lake; 0 = none
+  std::optional<std::int64_t> t_end;             // end time of the last window committed to the lake
+  std::optional<std::int64_t> complete_through;  // µs; the lake has every older record
+  std::optional<std::int64_t> safe_time;         // the latest applied time that the broker has reported
+  std::optional<std::int64_t> lag_us;            // max(0, safe_time - complete_through), when both are known
+  bool redo = false;                  // a window that an earlier run began to commit is being finished
+  std::uint64_t buffered_weight = 0;  // bytes of the buffered records that are not yet in a closed window
+  std::uint64_t closed_weight = 0;    // bytes of the records of a closed window whose upload has not begun
+  // Memory for restored offsets whose partitions have not been listed yet.
+  std::uint64_t checkpoint_bytes = 0;
+  std::size_t partitions = 0;  // number of partitions whose read offset is being tracked
+  // The number of tracked partitions when the last complete listing of partitions ended.
+  std::optional<std::uint64_t> swept_partitions;
 };
 
 class WindowEngine {
  public:
-  // Not thread-safe.
+  // Creates the state machine for one queue, resuming from the saved progress `restored`. Not thread-safe.
   WindowEngine(EngineSettings settings, RestorePoint restored);
   ~WindowEngine();
   WindowEngine(const WindowEngine&) = delete;
   WindowEngine& operator=(const WindowEngine&) = delete;
 
-  // Returns the next actions. Returns none if the engine is waiting for completions, the queue is missing or
-  // a drain has finished.
+  // Returns the next actions for the caller to perform. Returns none if the engine is waiting for earlier
+  // actions to complete, the queue is missing, or the engine has finished stopping (begin_drain()).
   std::vector<Action> take_actions();
-  // Predicts whether take_actions() will close a window or evict records, which takes time in proportion to
-  // the partitions concerned. Its other steps are short.
+  // Predicts whether take_actions() will close a window or evict buffered records, which takes time in
+  // proportion to the partitions concerned. Everything else that take_actions() does is quick.
   bool about_to_close() const;
 
-  // Returns the intent of an earlier run that this run has yet to commit, if any.
+  // Returns the description of a window that an earlier run began to commit and that this run must finish, if
+  // any.
   const std::optional<Intent>& redo() const;
-  // Skips to the commit because the upload of redo() has already finished. Requires that redo() is set and
-  // on_uploaded() has not been called. The existing manifest defines the window's lost ranges.
+  // Skips to the commit of a window that an earlier run has already uploaded. Requires that redo() is set and
+  // on_uploaded() has not been called. The uploaded manifest defines which offsets the window reports as
+  // lost.
   void adopt_finished();
 
-  // Returns whether the owner may give the next window number to a maintenance window.
+  // Returns whether no window is being committed, so that the caller may use the next window number for a
+  // commit of its own, such as a merge of lake files.
   bool between_windows() const;
-  // Returns whether a position may be before the last commit, as when a new owner starts. Requires a commit.
+  // Returns whether some partition may still be read at offsets that are already in the lake, as after a
+  // restart. Requires that a window has been committed.
   bool rereading() const;
-  // The positions as of the last commit, unless they are before it or past a loss that no window has
-  // reported. Requires between_windows() and a commit.
+  // Returns the partitions' read offsets as of the last committed window. Returns nullopt if some are still
+  // before that window's end, or are past lost offsets that no window has reported. Requires
+  // between_windows() and a committed window.
   std::optional<Checkpoint> checkpoint();
-  // The checkpoint that was last returned or issued is in the bucket, so later ones only refer to its parts.
+  // Reports that the checkpoint last returned or issued is in the bucket. Later checkpoints then refer to its
+  // separately stored parts without writing them again.
   void on_checkpoint_stored();
-  // From now on, once more than `count` partitions (at least 1) have a row, the idle ones keep only a
-  // position, and checkpoints have parts instead of names. Version 0.1 ignores those positions.
+  // From now on, once more than `count` partitions (at least 1) have their full state in memory, idle ones
+  // keep only their read offset, and checkpoints identify partitions by a key instead of a name. Version 0.1
+  // ignores such offsets.
   void limit_named_partitions(std::size_t count);
   void on_maintenance_committed();
 
-  // Completion methods.
+  // The caller reports the result of each action with one of the following methods.
   void on_discovered(const ChangedPage& page);
-  void on_discovery_failed();  // the pass starts again at its first page
+  void on_discovery_failed();  // the listing of partitions starts again at its first page
   void on_fetched(std::uint64_t call,
-                  FetchResponse response);  // a wrong number of entries counts as a failure
+                  // A response with the wrong number of partitions counts as a failed fetch.
+                  FetchResponse response);
   void on_fetch_failed(std::uint64_t call);
-  void on_seek_done(std::uint64_t seek, std::optional<std::uint64_t> offset);  // nullopt if the seek failed
+  // `offset` is the result of the search by timestamp, or nullopt if the search failed.
+  void on_seek_done(std::uint64_t seek, std::optional<std::uint64_t> offset);
   void on_intent_written();
   void on_uploaded();
   void on_committed();
   void on_checkpoint_done();
   void on_idle_done();
 
-  // `narrow` is for a node over its memory budget: the engine reads only what the window needs, in one small
-  // call at a time. Reads cannot stop entirely, because a window closes only when every partition has been
-  // read up to its end.
+  // How fast the sink reads. `narrow` is for a node over its memory budget: the engine reads only what the
+  // open window needs, in one small fetch at a time. Reads cannot stop entirely, because a window closes only
+  // when every partition has been read up to the window's end time.
   enum class ReadPace : std::uint8_t { full, narrow };
   void set_read_pace(ReadPace pace);
 
-  // Makes the next take_actions() close the window at the latest valid end, if there is one. If unread
-  // partitions would limit the window to less than half of the buffer, the newer half is evicted instead, and
-  // the window closes once the reads catch up.
+  // Frees memory by making the next take_actions() close the open window at the latest valid end time, if
+  // there is one. If unread partitions would limit the window to less than half of the buffered records, the
+  // newer half is evicted instead, and the window closes once the reads catch up.
   void force_close();
-  // Stops reading. With FinishOpen::yes, also commits the open window if the last complete pass allows it. A
-  // commit in progress always continues. At most one window commits during a drain.
+  // begin_drain() makes the engine stop reading. With FinishOpen::yes, it also commits the buffered records,
+  // as far as the last complete listing of partitions allows. A commit in progress always continues. At most
+  // one window commits during a drain.
   enum class FinishOpen : bool { no, yes };
   void begin_drain(FinishOpen finish_open);
   bool draining() const;
@@ -177,31 +203,38 @@ class WindowEngine {
   bool missing() const;
   // Returns true if the queue was deleted. Buffered records are committed before missing() becomes true.
   bool deleted() const;
-  // Returns true if the open window holds records that a later run could not read from the log.
+  // Returns true if records are buffered that the broker's log no longer has, so that they would be lost if
+  // the sink restarted.
   bool buffers_removed_records() const;
 
-  // Returns the starting point that `latest` chose, once. The owner persists it for RestorePoint::start.
+  // Returns the start time that the setting `latest` chose, on the first call after it was chosen. The caller
+  // persists it for RestorePoint::start.
   std::optional<std::int64_t> take_chosen_start();
-  // Records that `latest` skipped; 0 in a run that began with a committed window.
+  // Returns how many existing records the start setting `latest` skipped, or 0 if a window was already
+  // committed when this engine started.
   std::uint64_t records_skipped() const;
-  // Offsets that left the log but may be in a window of an earlier run. The owner returns those
-  // that are in none with add_lost(), before the next take_actions().
+  // Returns offset ranges that have left the log, but that an earlier run may have written to the lake. The
+  // caller checks them, and passes those that are not in the lake to add_lost() before the next
+  // take_actions().
   std::vector<RemovedRange> take_unverified_lost();
   void add_lost(OffsetRanges lost);
-  // Returns whether every known record up to `ts` is committed, or reported lost by a committed window.
+  // Returns whether every known record up to time `ts` is committed to the lake, or reported as lost by a
+  // committed window.
   bool accounted_for(std::int64_t ts) const;
   bool positions_known() const;
-  // Returns the first uncommitted offset of each older partition. Requires positions_known().
+  // Returns the first offset that is not in the lake yet, for each partition created before `created_before`.
+  // Requires positions_known().
   Baseline baseline(std::int64_t created_before) const;
-  // Returns the partitions that baseline() lacks because they have no row, if any, as the checkpoint of
-  // window 0. `start` is the starting point of `latest`.
+  // Returns the read offsets of the idle partitions that baseline() omits, if any, as the checkpoint of
+  // window 0. `start` is the time from which the queue is copied to the lake.
   std::optional<Checkpoint> rest_of_baseline(std::int64_t start);
-  // Records known to be lost that no committed manifest names yet.
+  // Returns how many records are known to have left the log before reaching the lake, and are not yet
+  // reported as lost in a committed manifest.
   std::uint64_t uncommitted_lost() const;
   OffsetRanges uncommitted_lost_ranges() const;
 
   EngineStatus status() const;
-  std::uint64_t buffered_weight() const;  // O(1)
+  std::uint64_t buffered_weight() const;  // bytes of the records not yet in a closed window; O(1)
   std::optional<std::int64_t> complete_through() const;
 
  private:
