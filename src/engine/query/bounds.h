@@ -13,20 +13,24 @@ struct Bounds {
   Bound<std::uint32_t> read_messages{10'000, AtLeast{1}};
   // The most appends that one lookup in the log's index returns. A longer range takes several lookups.
   Bound<std::size_t> located_appends{256, AtLeast{1}};
-  // Like `located_appends`, for lookups after which the record of each append is read from the disk.
+  // The most appends that one lookup in the log's index returns when the record of each is then read from the
+  // disk.
   Bound<std::size_t> read_appends{64, AtLeast{1}};
-  // The most append rows that the search for a transaction id visits before it releases the store's lock.
+  // The most appends that a search for a transaction id examines in memory before it releases the store's
+  // lock.
   Bound<std::size_t> find_append_rows{256, AtLeast{1}};
-  // The search for a repeated ack first reads this many of the newest evicted messages, and then older ones.
+  // To recognize a repeated ack of a message whose id is no longer in memory, the log is searched backwards.
+  // The first step reads this many messages.
   Bound<std::int64_t> look_back_messages{1'024, AtLeast{1}};
   // The bytes that a message search reads at a time. An append that is larger is read whole.
   Bound<std::uint64_t> search_read_bytes{256 << 10, AtLeast{1}};
 
-  // A queue with up to this many partitions is replayed from the lake in any order, because the cache holds a
-  // row group for each. With more partitions, pops follow the order of the lake's files (replay_order.h).
+  // A queue with up to this many partitions is replayed from the lake in any order, because the cache can
+  // hold a Parquet row group for each. With more partitions, pops follow the order of the lake's files
+  // (replay_order.h).
   Bound<std::int64_t> unordered_partitions{16, AtLeast{1}};
-  // The most unread runs that ReplayOrder carries into its next step. The planner reaches the others by
-  // itself.
+  // When a replay from the lake loads its next row groups, it keeps track of at most this many partitions
+  // that still have unread messages in the previous ones. The others are read when a pop asks for them.
   Bound<std::size_t> kept_runs{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

@@ -3,7 +3,8 @@
 namespace queen::query {
 namespace {
 
-// Precedes an encrypted payload. No stored payload starts with this byte, so a client cannot forge the flag.
+// The byte that precedes an encrypted payload in a dead letter. No stored payload starts with this byte, so a
+// client cannot forge the flag.
 constexpr char kEncryptedFlag = '\x01';
 
 }  // namespace
@@ -14,7 +15,7 @@ Bytes DeadLetterPayload::encode() const {
 }
 
 DeadLetterPayload DeadLetterPayload::decode(BytesView field) {
-  // A data directory that was upgraded may have dead letters with an empty payload field.
+  // A dead letter that an older release wrote may have an empty payload field, which is read as JSON null.
   if (field.empty()) return {.stored = "null", .encrypted = false};
   if (field.starts_with(kEncryptedFlag)) return {.stored = field.substr(1), .encrypted = true};
   return {.stored = field, .encrypted = false};

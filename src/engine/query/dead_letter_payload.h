@@ -6,11 +6,12 @@
 namespace queen::query {
 
 struct DeadLetterPayload {
-  BytesView stored;  // as in the message: plaintext or an envelope
+  BytesView stored;  // the payload as the message stored it: plaintext, or the encrypted envelope
   bool encrypted = false;
 
   Bytes encode() const;
-  // The result borrows from `field`.
+  // Splits the payload field of a dead letter into the payload and its encrypted flag. The result borrows
+  // from `field`.
   static DeadLetterPayload decode(BytesView field);
 };
 

@@ -16,24 +16,26 @@ namespace queen::query {
 struct FetchEntry {
   std::string queue, partition;
   std::uint64_t offset = 0;
-  std::uint64_t bytes_max = 1ULL << 20;  // 1..8 MiB
-  bool whole_appends = false;            // do not split the append that reaches `bytes_max`
-  bool bounds_only = false;              // no message is read
+  // The most payload bytes to fetch from this partition; 1 byte to 8 MiB.
+  std::uint64_t bytes_max = 1ULL << 20;
+  bool whole_appends = false;  // if set, the last append is returned whole even if that exceeds `bytes_max`
+  bool bounds_only = false;    // if set, returns only the partition's start and end offsets, and no messages
   // If set, a Kafka batch that was stored as it arrived is returned without being decoded, unless some of its
   // messages have been removed. The first batch may begin before `offset`. See Message::batch_records.
   bool stored_batches = false;
 };
 struct FetchEntryResponse {
-  // Empty, or one of UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE, ENCRYPTION_KEY_MISSING,
-  // LAKE_UNAVAILABLE and LAKE_RANGE_LOST. The last two come with a `detail`.
+  // The error of one partition of a fetch: empty, or one of UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE,
+  // ENCRYPTION_KEY_MISSING, LAKE_UNAVAILABLE and LAKE_RANGE_LOST. The last two come with a `detail`.
   std::string error;
   Messages messages;
   std::uint64_t high_watermark = 0, log_start = 0;
-  // No lower offset can be read. With a lake, some higher offsets may have expired as well.
+  // No offset of the partition below this one can be read. If old messages are read from a lake, some higher
+  // offsets may have expired as well.
   std::uint64_t first_readable = 0;
   std::optional<Uuid> partition_id = {};  // empty if the partition does not exist
   std::string detail = {};
-  // Whether the partition has a base from `first_readable` to `log_start`, in which offsets have gaps.
+  // Whether the offsets from `first_readable` to `log_start` have been compacted, and so may have gaps.
   bool compacted = false;
 
   // Returns the total size of the payloads, in which an empty payload counts as 1 byte.
@@ -48,19 +50,22 @@ struct FetchEntryResponse {
 };
 using FetchResults = std::vector<FetchEntryResponse>;
 
-// The limits that all entries of one fetch share.
+// The limits that all partitions of one fetch share.
 struct FetchLimits {
-  // Limits the bytes of payloads. Once it is reached, each further entry returns only its first message, or
-  // no message if `strict` is set.
+  // Limits the payload bytes of the whole fetch. Once it is reached, each further partition returns only its
+  // first message, or no message if `strict` is set.
   std::uint64_t bytes_max = UINT64_MAX;
   bool strict = false;
-  // Limits the sum of rendered_bytes(). Once it is reached, further entries return no messages.
+  // Limits the estimated size of the whole fetch response as JSON. Once it is reached, further partitions
+  // return no messages.
   std::uint64_t response_bytes_max = UINT64_MAX;
-  bool log_only = false;             // reads neither the lake nor the base of a compacted partition
-  ResponseBudget* budget = nullptr;  // is charged for the messages that wait while the lake is read
-  // If set, the remaining entries return no messages once the thread has spent kCpuUsMax of processor time on
-  // the fetch. A limit in bytes is not enough, because a small message may be part of a large append, which
-  // is decoded whole.
+  bool log_only = false;  // if set, the fetch reads neither the lake nor compacted records
+  // The memory budget for responses. It is charged for the messages already read from the log while the fetch
+  // waits for the lake.
+  ResponseBudget* budget = nullptr;
+  // If set, the remaining partitions return no messages once the thread has spent kCpuUsMax of processor time
+  // on the fetch. A limit in bytes is not enough, because a small message may be part of a large append,
+  // which is decoded whole.
   Clock* clock = nullptr;
   static constexpr std::int64_t kCpuUsMax = 500'000;
 };
@@ -68,15 +73,16 @@ struct FetchLimits {
 struct OffsetEntry {
   std::string queue, partition;
   std::int64_t since_us = 0;
-  bool start_only = false;  // only `log_start` is needed; `since_us` must be 0
+  bool start_only = false;  // only the partition's first offset (`log_start`) is needed; `since_us` must be 0
 };
 struct OffsetEntryResponse {
-  std::string error;  // "", UNKNOWN_TOPIC_OR_PARTITION
+  std::string error;  // empty, or UNKNOWN_TOPIC_OR_PARTITION if the queue does not exist
   // The offset and timestamp of the first message at or after since_us; empty if there is none.
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
-  // With readBeyondRetention, `log_start` is the first offset in the lake if `since_us` precedes the history,
-  // and otherwise 0, because only a search from the beginning finds where the history starts.
+  // The partition's end offset and first offset. If older messages are read from the lake, `log_start` is the
+  // first offset there when the requested time precedes them all, and otherwise 0, because only a search from
+  // the beginning finds that offset.
   std::uint64_t high_watermark = 0, log_start = 0;
 };
 

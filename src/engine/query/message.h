@@ -23,7 +23,7 @@ struct Resume {
   std::function<void(UniqueFunction<void()> work)> post = {};
 };
 
-// A message read from the log. The views point into Messages::buffers.
+// A message read from the log. Its string views point into Messages::buffers.
 struct Message {
   std::uint64_t offset = 0;
   std::int64_t ts_us = 0;
@@ -32,13 +32,16 @@ struct Message {
   std::optional<Uuid> trace_id;
   std::optional<std::string_view> producer_sub;
   bool null_payload = false;
-  bool encrypted = false;    // stored encrypted; stays true after decryption
-  std::string_view payload;  // read it with MessageContent::of(); until decryption, it is the envelope
-  // Is 0 unless FetchEntry::stored_batches was set. If it is not 0, `payload` is a Kafka record batch of that
-  // many messages from `offset` on, and the ids are not set.
+  bool encrypted = false;  // the payload is stored encrypted; stays true after decryption
+  // Parse it with MessageContent::of(). If the message is encrypted, this is the ciphertext envelope until it
+  // has been decrypted.
+  std::string_view payload;
+  // If not 0, `payload` is an undecoded Kafka record batch of this many messages from `offset` on, and the
+  // ids are not set. Always 0 unless the fetch set FetchEntry::stored_batches.
   std::uint32_t batch_records = 0;
 
-  std::uint64_t end_offset() const { return offset + std::max(batch_records, 1U); }  // exclusive
+  // Returns the offset after this message, or after the Kafka batch that it holds.
+  std::uint64_t end_offset() const { return offset + std::max(batch_records, 1U); }
   // Returns the bytes that the message's fields of variable length take in a JSON response.
   std::uint64_t rendered_bytes() const {
     return rendered_payload_bytes(payload) + json_escaped_bytes(transaction_id) +
@@ -48,16 +51,18 @@ struct Message {
 struct Messages {
   std::vector<Message> messages;
   std::vector<std::shared_ptr<const Bytes>> buffers;
-  std::optional<RequestError> key_error{};  // the read ended before a message whose key this node lacks
+  // Set if the read ended before a message whose encryption key this node lacks.
+  std::optional<RequestError> key_error{};
 
-  // Returns the sum of rendered_bytes() over the messages.
+  // Returns the bytes that the messages' fields of variable length take in a JSON response.
   std::uint64_t bytes() const {
     std::uint64_t sum = 0;
     for (const Message& message : messages) sum += message.rendered_bytes();
     return sum;
   }
 
-  // Removes the messages after the one that takes bytes() above `bytes_max`. Returns the new bytes().
+  // Keeps the messages up to and including the one that takes their size in JSON above `bytes_max`, and
+  // removes the rest. Returns the size of those kept.
   std::uint64_t shorten_to(std::uint64_t bytes_max) {
     std::uint64_t sum = 0;
     std::size_t count = 0;

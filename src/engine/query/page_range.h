@@ -12,7 +12,7 @@ struct PageRange {
   std::size_t offset = 0;
   // Bounds the memory of a response: a page ends with the row that takes it above this size.
   std::size_t bytes_max = 64ULL << 20;
-  Visibility visible{};  // rows that are not visible are neither returned nor counted
+  Visibility visible{};  // the caller's access filter; rows that it hides are neither returned nor counted
 };
 
 }  // namespace queen::query

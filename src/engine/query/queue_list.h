@@ -16,15 +16,16 @@ struct QueueSummary {
   std::int64_t total = 0, pending = 0, processing = 0, completed = 0, dead_letter = 0, retained_bytes = 0;
 };
 enum class QueueDetail : std::uint8_t {
-  names,       // names and rows only
-  partitions,  // also the number of partitions
-  stats,       // also message statistics
-  counts,      // also KV and timer totals
+  names,       // list only the queues' names and options
+  partitions,  // also count each queue's partitions
+  stats,       // also count each queue's messages by status
+  counts,      // also count the tenant's KV entries and timers
 };
 struct QueuesResponse {
-  std::vector<QueueSummary> queues;               // newest first
-  std::uint64_t kv_rows = 0, kv_bytes = 0;        // bytes of keys and values
-  std::uint64_t timer_rows = 0, timer_bytes = 0;  // pending timers; bytes of keys and rows
+  std::vector<QueueSummary> queues;         // newest first
+  std::uint64_t kv_rows = 0, kv_bytes = 0;  // the tenant's KV entries, and the size of their keys and values
+  // The tenant's pending timers, and the size of their keys and rows.
+  std::uint64_t timer_rows = 0, timer_bytes = 0;
 };
 
 }  // namespace queen::query

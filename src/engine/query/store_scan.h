@@ -12,18 +12,19 @@
 
 namespace queen::query {
 
-// Returns null for a deleted partition.
+// Returns the queue to which the partition belongs, or null if the partition has been deleted.
 inline const store::Queue* queue_of_partition(const store::View& view, Pid pid) {
   const auto partition = view.partition(pid);
   return partition ? view.queue(partition->queue) : nullptr;
 }
 
-// Scans an ordered table. Rows that are added or removed during the scan may or may not be seen.
+// Scans an ordered table of the store, releasing its lock between batches. Rows that are added or removed
+// during the scan may or may not be seen.
 template <class Key, class Row>
 class RowScan {
  public:
-  // Scans the rows whose keys start with `prefix`. A step visits at most store::Bounds::scan_rows rows; pass
-  // a lower `rows_per_step` if the rows are large.
+  // Scans the rows whose keys start with `prefix`. At most store::Bounds::scan_rows rows are visited each
+  // time the store's lock is taken; pass a lower `rows_per_step` if the rows are large.
   RowScan(const store::SharedStore& store, const store::Table<Key, Row>& table, BytesView prefix,
           std::size_t rows_per_step = SIZE_MAX)
       : store_(store),
@@ -34,8 +35,9 @@ class RowScan {
   // Makes the scan begin with the first key at or above `from`.
   void start_at(BytesView from) { from_ = Bytes(from); }
 
-  // Visits the next batch as store::Table::each() does. Returns false when the scan has ended, because no
-  // rows remain or `visit` returned false.
+  // Calls `visit` for the next batch of rows under the store's lock, with the arguments of
+  // store::Table::each(). Returns false when the scan has ended, because no rows remain or `visit` returned
+  // false.
   bool step(const auto& visit) {
     bool more = false;
     std::size_t scanned = 0;
@@ -47,7 +49,7 @@ class RowScan {
     });
     return more;
   }
-  // Runs all remaining steps.
+  // Visits all remaining rows, releasing the store's lock between batches.
   void run(const auto& visit) {
     while (step(visit)) {
     }
@@ -66,7 +68,8 @@ class PartitionScan {
  public:
   explicit PartitionScan(const store::SharedStore& store) : store_(store) {}
   PartitionScan(const store::SharedStore& store, store::QueueId queue) : store_(store), queue_(queue) {}
-  // The scan ends if the queue is deleted, even if a new queue is created with the same name.
+  // Scans the partitions of one queue. The scan ends if the queue is deleted, even if a new queue is created
+  // with the same name.
   PartitionScan(const store::SharedStore& store, std::string_view tenant, std::string_view queue)
       : store_(store) {
     const auto view = store.read();
@@ -79,7 +82,8 @@ class PartitionScan {
   // Lets the scan of a queue pass over partitions that were last written before this time.
   void skip_older_than(std::optional<std::int64_t> us) { since_us_ = us; }
 
-  // As RowScan::step(), with `visit(pid, partition)`.
+  // Calls `visit(pid, partition)` for the next batch of partitions under the store's lock. Returns false when
+  // none remain or `visit` returned false.
   template <class Visit>
   bool step(const Visit& visit) {
     const auto view = store_.read();
@@ -109,7 +113,7 @@ class PartitionScan {
   Pid from_;
 };
 
-// Returns the first key above all keys that start with `prefix`, which must end with an encoded name.
+// Returns a store key just above all keys that start with `prefix`, which must end with an encoded name.
 inline Bytes after_name(Bytes prefix) {
   // An encoded name ends with the bytes 00 00. A longer name has 00 FF or a non-zero byte in their place, so
   // a key that ends with 00 01 lies between the two.
@@ -133,7 +137,8 @@ void each_name(const store::SharedStore& store, const store::Table<Key, Row>& ta
   }
 }
 
-// Each of the functions below runs one scan to its end.
+// Each of the functions below visits all matching rows, partitions, queues or groups, releasing the store's
+// lock between batches.
 void each_row(const store::SharedStore& store, const auto& table, BytesView prefix, const auto& visit) {
   RowScan(store, table, prefix).run(visit);
 }

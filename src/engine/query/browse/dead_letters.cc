@@ -24,7 +24,8 @@ store::DeadLetterHead head_of(BytesView value) {
   return store::kDlq.row_of<store::DeadLetterHead>(value);
 }
 
-// Offsets below log_start whose records stay in the log.
+// Offsets that retention has removed, but whose records stay in the log for a dead letter, a redriven message
+// or a lease.
 struct PinnedOffsets {
   Pid pid;
   std::int64_t first = 0, last = 0;  // both inclusive
@@ -44,8 +45,9 @@ void add_pins_of_dead_letters(const store::SharedStore& rows, const std::string&
   each_row(rows, store::kDlq, store::kDlq.prefix(tenant), visit);
 }
 
-// The keys of redriven messages name no tenant, so the whole table is scanned. At a row of another tenant, or
-// one whose offset is still retained, the scan seeks past the other rows of that partition and group.
+// Adds to `pins` the tenant's redriven messages that retention has removed. Their keys name no tenant, so the
+// whole table is scanned. At a row of another tenant, or one whose offset is still retained, the scan seeks
+// past the other rows of that partition and group.
 void add_pins_of_redriven(const store::SharedStore& rows, const std::string& tenant,
                           std::vector<PinnedOffsets>& pins) {
   for (std::optional<Bytes> next = Bytes(); next;) {
@@ -96,7 +98,7 @@ bool DeadLetters::read_message(const store::DlqKey& name, store::DeadLetterRow& 
   };
 
   if (!has_message() && reader_ != nullptr) {
-    last = {row.pid, {}};  // frees the previous append first
+    last = {row.pid, {}};  // frees the cached append before the next one is read
     last.messages =
         reader_->whole_append(row.pid, qlog::Layout::queue_id(name.tenant, name.queue).value, offset);
   }
@@ -123,7 +125,8 @@ std::optional<DeadLetter> DeadLetters::read(BytesView key, LastAppend& last) con
   }
 
   if (dead_letter.row.in_log && !read_message(name, dead_letter.row, last)) {
-    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;  // deleted and reclaimed meanwhile
+    // The message is unreadable because its dead letter was deleted meanwhile, which is not damage.
+    if (!store::kDlq.contains(store_.read(), name)) return std::nullopt;
     dead_letter.key_error = RequestError{
         ErrorCode::internal,
         fmt::format(
@@ -180,7 +183,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
     if (out.ended_early) break;
 
     auto dead_letter = read(std::get<Bytes>(*at), last);
-    if (!dead_letter) continue;  // deleted meanwhile
+    if (!dead_letter) continue;  // the dead letter was deleted after it was selected
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
              dead_letter->row.transaction_id.size();
     out.dead_letters.push_back(std::move(*dead_letter));
@@ -188,7 +191,7 @@ DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilt
   return out;
 }
 
-// An id does not identify its queue, so this tries every queue that has dead letters.
+// The id of a dead letter does not identify its queue, so this tries every queue that has dead letters.
 std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uuid& id) const {
   std::optional<Bytes> key;
   const auto visit = [&](const store::View& view, const std::string& queue) {
@@ -200,8 +203,8 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
   return key ? read(*key, last) : std::nullopt;
 }
 
-// Leases are counted too: like dead letters, they keep records below the partition's start from reclamation,
-// and a consumer can extend a lease indefinitely.
+// Leased messages are counted too: like dead letters, they keep log records on disk after retention has
+// removed the messages, and a consumer can extend a lease indefinitely.
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   if (reader_ == nullptr) return 0;
   std::vector<PinnedOffsets> pins;
@@ -212,7 +215,7 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
 
   std::uint64_t bytes = 0;
   Pid pid;
-  std::int64_t next = 0;  // the first offset of `pid` whose append is not counted
+  std::int64_t next = 0;  // the lowest offset of the partition `pid` that is not yet included in `bytes`
   for (const PinnedOffsets& pin : pins) {
     if (std::exchange(pid, pin.pid) != pin.pid) next = 0;
     for (next = std::max(next, pin.first); next <= pin.last;) {

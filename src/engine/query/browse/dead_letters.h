@@ -22,35 +22,38 @@ class Reader;
 struct DeadLetter {
   Uuid id;
   std::string queue;
-  std::optional<std::string> partition;  // its name; empty if it does not exist
-  store::DeadLetterRow row;              // `payload` is decrypted; read it with MessageContent::of()
+  std::optional<std::string> partition;  // the partition's name; empty if the partition does not exist
+  // The dead letter, with its `payload` decrypted. Parse the payload with MessageContent::of().
+  store::DeadLetterRow row;
   bool stored_encrypted = false;
   // Set if this node lacks the encryption key or the log record is damaged. The payload is then empty.
   std::optional<RequestError> key_error{};
 };
 struct DeadLetterFilter {
-  std::optional<std::string> queue, group;  // empty = any
+  std::optional<std::string> queue, group;  // select dead letters by queue and by group; unset = any
   std::optional<std::string> partition{};
-  std::optional<std::int64_t> from_us{}, to_us{};  // time of failure, inclusive
+  std::optional<std::int64_t> from_us{}, to_us{};  // selects dead letters by time of failure, inclusive
   std::function<bool(std::string_view error)> error{};
 
-  // Checks every condition except `queue`. `row` is an encoded dead letter, and `head` its decoded head.
+  // Returns whether a dead letter meets every condition of the filter except `queue`. `row` is the encoded
+  // dead letter, and `head` has its leading fields decoded.
   bool matches(const store::View& view, const store::DeadLetterHead& head, BytesView row) const;
 };
 struct DeadLetterPage {
   std::vector<DeadLetter> dead_letters;  // newest first
   std::uint64_t total = 0;               // the matching dead letters on all pages
-  bool ended_early = false;              // the page was cut at PageRange::bytes_max
+  bool ended_early = false;  // the page has fewer rows than requested, because it reached its limit in bytes
 };
 
 // Replaces the numbers, dates and ids in an error message with placeholders: `job <n> died at <date>`.
 std::string error_signature(std::string_view error);
 
-// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
+// Lists and finds a tenant's dead letters. Thread-safe. Methods scan the store (store_scan.h), so do not call
+// them on a thread that serves connections.
 class DeadLetters {
  public:
-  // The arguments must outlive this. `cipher` is null on a node without a key. Without `reader`, only dead
-  // letters that hold their payload can be read.
+  // The arguments must outlive this object. `cipher` is null on a node without an encryption key. Without
+  // `reader`, only dead letters that hold a copy of their payload can be read.
   explicit DeadLetters(const store::SharedStore& store, const crypto::PayloadCipher* cipher = nullptr,
                        const Reader* reader = nullptr)
       : store_(store), decryptor_(cipher, store), reader_(reader) {}
@@ -69,12 +72,13 @@ class DeadLetters {
   };
   std::optional<OfMessage> of_message(const std::string& tenant, std::string_view partition,
                                       std::string_view transaction_id) const;
-  // Returns the bytes of the log records that only the tenant's dead letters and redriven messages keep from
-  // reclamation.
+  // Returns the size of the log records that retention has removed, but that stay on disk for the tenant's
+  // dead letters, redriven messages and leases.
   std::uint64_t pinned_bytes(const std::string& tenant) const;
 
  private:
-  // The append that was read last, since neighbouring dead letters often share one.
+  // Caches the messages of the append that was read last from the log, since neighbouring dead letters are
+  // often in the same append.
   struct LastAppend {
     Pid pid;
     Messages messages;

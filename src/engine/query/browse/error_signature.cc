@@ -23,7 +23,8 @@ bool is_space(char c) {
   return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-// Matches a prefix of `text`. In the pattern, `x` is a hex digit, `d` is a digit, and the rest is literal.
+// Returns whether `text` starts with `pattern`, in which `x` stands for a hex digit, `d` for a digit, and any
+// other character for itself.
 bool matches_pattern(std::string_view text, std::string_view pattern) {
   if (text.size() < pattern.size()) return false;
   for (std::size_t i = 0; i < pattern.size(); ++i) {
@@ -39,7 +40,7 @@ bool ends_at(std::string_view text, std::size_t size) {
 }
 
 struct Placeholder {
-  std::size_t size = 0;  // bytes replaced; 0 if nothing matched
+  std::size_t size = 0;  // the length of the text that the placeholder replaces; 0 if nothing matched
   std::string_view replacement;
 };
 

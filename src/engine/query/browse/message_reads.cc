@@ -36,15 +36,16 @@ OffsetRanges ranges_without(const OffsetRanges& ranges, const OffsetRanges& remo
 
 }  // namespace
 
-// Copies messages into the rows of a page, within the page's limits in bytes. Rows are filled partition by
-// partition, and not in the page's order. So whenever the transaction ids exceed their limit, rows are
-// dropped from the end of the page, whether or not they have been filled.
+// Copies messages into the rows of one page of a listing, within the page's limits in bytes. Rows are filled
+// partition by partition, and not in the page's order. So whenever the total size of the transaction ids
+// exceeds its limit, rows are dropped from the end of the page, whether or not they have been filled.
 class MessageReads::PageFill {
  public:
   PageFill(std::span<MessageView> rows, std::uint64_t payload_bytes_max, std::uint64_t id_bytes_max)
       : rows_(rows), payload_bytes_left_(payload_bytes_max), id_bytes_max_(id_bytes_max) {}
 
-  // Returns the number of rows that have not been dropped. The first row is never dropped.
+  // Returns the number of rows that remain in the page after those over its size limit were dropped. The
+  // first row is never dropped.
   std::size_t size() const { return rows_.size(); }
   bool has(const MessageView& row) const { return &row < rows_.data() + rows_.size(); }
 
@@ -171,13 +172,15 @@ MessageView MessageReads::view_of(const NamedPartition& partition, std::shared_p
   return out;
 }
 
-// Reads the messages of the rows in `ascending`, which are all of one partition. The row of a damaged message
-// gets no id, and that of a message whose key is missing no payload. If a message has been removed since it
-// was selected, its row's `queue` is set to null, which tells the caller to drop the row.
+// Reads the messages for the page rows in `ascending`, which are all of one partition. The row of a damaged
+// message gets no id, and that of a message whose encryption key is missing gets no payload. If a message has
+// been removed since it was selected, its row's `queue` is set to null, which tells the caller to drop the
+// row.
 Task<RequestResult<void>> MessageReads::read_into(Pid pid, std::span<MessageView* const> ascending,
                                                   const Resume& resume, PageFill& fill) {
   for (std::size_t next = 0, end = 0; next < ascending.size();) {
-    // The rows from `next` to `end` have consecutive offsets, so one scan can read them.
+    // Find the page rows from `next` to `end` whose messages have consecutive offsets, so that one read of
+    // the log covers them.
     const std::uint64_t from = ascending[next]->offset;
     while (end < ascending.size() && ascending[end]->offset == from + (end - next)) ++end;
     const auto visit = [&](const Message& message, Reader::Payload payload) {
@@ -202,7 +205,8 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
                                                   const Resume& resume, Readers& readers, MessagesView& out) {
   std::vector<MessageView>& page = out.messages;
   page.resize(locations.size());
-  std::map<std::uint64_t, std::vector<std::size_t>> by_partition;  // indexes into the page, newest first
+  // For each partition id: the indexes of its messages in the page, newest first.
+  std::map<std::uint64_t, std::vector<std::size_t>> by_partition;
   for (std::size_t i = 0; i < locations.size(); ++i) by_partition[locations[i].pid.value].push_back(i);
 
   PageFill fill(page, query.payload_bytes_max, query.id_bytes_max);
@@ -219,7 +223,8 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
     std::vector<MessageView*> ascending;
     for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
-      // Report the status that matched the filter, even if it has changed since.
+      // If the query filters by status, report that status, even if the message's status has changed since it
+      // was selected.
       if (query.status) page[*at].status = *query.status;
       if (page[*at].status == MessageStatus::processing)
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
@@ -276,8 +281,8 @@ Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, c
   co_return co_await step.run();
 }
 
-// Sets the error and the retry count of `out`: from the cursors, or for a dead-lettered message from its
-// latest dead letter.
+// Sets the last error and the retry count of the message in `out`. They come from the groups' cursors or, for
+// a dead-lettered message, from its latest dead letter.
 void MessageReads::add_failures(const std::string& tenant, const NamedPartition& partition,
                                 const MessageStatuses& statuses, MessageDetail& out) const {
   const auto offset = static_cast<std::int64_t>(out.message.offset);
@@ -364,7 +369,8 @@ MessageStatuses::MessageStatuses(const store::SharedStore& store, Clock& clock, 
   completed_to_ = consumed_to(cursors_);
   leased_ = leased_ranges(cursors_);
 
-  // Collects offsets from kDlqByPos or kRedriven, which have the same type of key.
+  // Returns the offsets in `from`..`to` that have a row in `table`, which is that of dead letters by position
+  // (kDlqByPos) or of redriven messages (kRedriven).
   const auto offsets_in = [&](const auto& table, BytesView prefix) {
     OffsetRanges out;
     each_row(store, table, prefix, [&](const store::DlqByPosKey& at) {

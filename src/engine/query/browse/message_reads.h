@@ -19,18 +19,20 @@ namespace queen::query {
 // Derives the status of a partition's messages from its cursors and dead letters.
 class MessageStatuses {
  public:
-  // Takes the store's read lock. Keeps 16 bytes for each dead letter and redriven message in the offsets
-  // `from`..`to`.
+  // Loads what decides the status of the messages at the offsets `from`..`to`. Takes the store's read lock,
+  // and keeps 16 bytes for each dead letter and redriven message among them.
   MessageStatuses(const store::SharedStore& store, Clock& clock, Pid pid, std::int64_t from, std::int64_t to);
 
   MessageStatus of(std::int64_t offset) const;
-  // Returns the status according to the queue-mode cursor, or nullopt if there is none.
+  // Returns the message's status for the default consumer group (queue mode), or nullopt if that group has no
+  // cursor in the partition.
   std::optional<MessageStatus> in_queue_mode(std::int64_t offset) const;
-  // Returns the offsets among `all` that have the status, in ascending order.
+  // Returns the offsets among `all` whose messages have `status`, in ascending order.
   OffsetRanges with(MessageStatus status, OffsetRange all) const;
   // Returns when the last live lease on the message ends.
   std::optional<std::int64_t> leased_until(std::int64_t offset) const;
-  // Returns whether the group has settled the message, and it has not been redriven since.
+  // Returns whether the cursor's group has finished with the message at `offset`, and has not had it redriven
+  // from a dead letter since.
   bool consumed(const CursorState& cursor, std::int64_t offset) const;
   const CursorStates& cursors() const { return cursors_; }
 
@@ -41,7 +43,7 @@ class MessageStatuses {
   std::map<std::string, OffsetRanges, std::less<>> redriven_by_group_;
 };
 
-// Implements the message methods of Resources.
+// Lists, searches and looks up messages for the management routes (the Resources interface).
 class MessageReads {
  public:
   // The arguments must outlive this object.

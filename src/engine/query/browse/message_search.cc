@@ -25,7 +25,8 @@ std::optional<SearchCursor> SearchCursor::parse(std::string_view text) {
     rest.remove_prefix(std::min(static_cast<std::size_t>(end - rest.data()) + 1, rest.size()));
   }
 
-  // Formatting the cursor again rejects all that the loop has let pass, such as missing or trailing parts.
+  // The parsed search cursor is formatted again and compared with the input. That rejects any malformed text
+  // that the parsing loop accepts, such as missing or trailing fields.
   const SearchCursor cursor{.pid = Pid{static_cast<std::uint64_t>(parts[0])},
                             .offset = parts[1],
                             .until_us = parts[2],
@@ -63,7 +64,8 @@ Task<RequestResult<SearchPage>> MessageSearch::run() {
   }
   if (!row) co_return std::move(page_);
 
-  // The step has ended inside the queue. Estimate the progress from the bytes of the partitions.
+  // The search has stopped before the end of the queue. Estimate the fraction that is done from the sizes of
+  // the partitions.
   const auto share = [](std::int64_t part, std::int64_t whole) {
     return static_cast<double>(part) / static_cast<double>(std::max<std::int64_t>({whole, part, 1}));
   };
@@ -92,8 +94,8 @@ RequestResult<void> MessageSearch::begin() {
   return {};
 }
 
-// Moves the cursor past deleted partitions and removed messages. Returns the partition in which the cursor
-// then is, or nullopt at the end of the search.
+// Moves the search's position past deleted partitions and removed messages. Returns the partition to search
+// next, or nullopt at the end of the queue.
 std::optional<store::Partition> MessageSearch::next_partition() {
   const auto view = reader_.store().read();
   const auto pid = scope_.only ? scope_.only : view->next_partition(scope_.queue, at_.pid);
@@ -106,7 +108,7 @@ std::optional<store::Partition> MessageSearch::next_partition() {
   return row;
 }
 
-// Returns the first offset from the cursor on that is not older than `time_us`.
+// Returns the first offset, from the search's current position on, whose message is not older than `time_us`.
 Task<RequestResult<std::int64_t>> MessageSearch::offset_at(const store::Partition& row,
                                                            std::int64_t time_us) const {
   if (time_us > row.last_created_at || at_.offset > row.last_offset) co_return row.last_offset + 1;
@@ -117,7 +119,8 @@ Task<RequestResult<std::int64_t>> MessageSearch::offset_at(const store::Partitio
   co_return static_cast<std::int64_t>(found->offset);
 }
 
-// Searches the cursor's partition, and leaves the cursor after its last offset, unless the step ends first.
+// Searches the current partition, and leaves the search's position after its last offset, unless the page
+// fills up or its time runs out first.
 Task<RequestResult<void>> MessageSearch::search_partition(const store::Partition& row) {
   const auto first = co_await offset_at(row, query_.from_us);
   if (!first) co_return first.error();
@@ -147,8 +150,8 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
       return false;
     }
 
-    // The limit of a read counts stored bytes, so it does not bound the work of decompressing or decoding
-    // payloads. After such work, the step's deadline is checked for each message.
+    // The size limit of a read counts stored bytes, so it does not bound the work of decompressing or
+    // decoding payloads. After such work, the search's deadline is checked for each message.
     const bool expanded = text->size() > message.payload.size();
     message.payload = *text;
     const bool decoded = add_if_match(message);
@@ -199,7 +202,8 @@ bool MessageSearch::matches_value(const JsonValue& found) const {
   return number && machine::Decimal::compare(*number, *number_) == 0;
 }
 
-// Once the search has worked for kTurnUs, gives the thread to other searches, for as long as the pacer asks.
+// Once the search has worked for kTurnUs, suspends it for as long as the pacer of background work asks, so
+// that other searches get the thread.
 Task<void> MessageSearch::pace() {
   constexpr std::int64_t kTurnUs = 250;
   const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;

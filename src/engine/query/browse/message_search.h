@@ -20,13 +20,14 @@ namespace queen::query {
 
 struct SearchCursor {
   Pid pid;
-  std::int64_t offset = 0;      // the next to examine
-  std::int64_t until_us = 0;    // when the search began; later messages are left out, or it might never end
-  std::int64_t bytes_done = 0;  // of the partitions before `pid`
+  std::int64_t offset = 0;  // the next offset that the search examines
+  // When the search began. Later messages are left out, because otherwise the search might never end.
+  std::int64_t until_us = 0;
+  std::int64_t bytes_done = 0;  // the total size of the partitions already searched, for estimating progress
 
   std::string text() const;
-  // Returns nullopt if `text` is malformed. A cursor needs no signature: it names no queue, and a search
-  // visits only the partitions of the queue in its query.
+  // Parses the continuation token of a search, or returns nullopt if it is malformed. The token needs no
+  // signature: it names no queue, and a search visits only the partitions of the queue in its query.
   static std::optional<SearchCursor> parse(std::string_view text);
 };
 
@@ -34,49 +35,57 @@ struct SearchCursor {
 struct SearchQuery {
   std::string tenant, queue;
   std::optional<std::string> partition;
-  std::int64_t from_us = 0, to_us = INT64_MAX;  // `to_us` is exclusive
-  std::optional<std::string> id;                // the transaction id, or the message id
+  // The range of message timestamps to search; `to_us` is exclusive.
+  std::int64_t from_us = 0, to_us = INT64_MAX;
+  std::optional<std::string> id;  // matches a message's transaction id or its message id
   std::optional<std::string> key, header, header_value;
-  std::optional<std::vector<std::string>> pointer;  // from parse_json_pointer()
-  std::optional<std::string> value;  // at `pointer`: the text of a string, or a number, true, false or null
-  // Returns the JSON that `pointer` applies to for a binary value, or an empty string. May be null.
+  // A JSON pointer that must exist in the payload, from parse_json_pointer().
+  std::optional<std::vector<std::string>> pointer;
+  // The value that the payload must have at the JSON pointer `pointer`: the text of a string, or a number,
+  // true, false or null.
+  std::optional<std::string> value;
+  // Converts a binary payload to JSON, so that the JSON pointer `pointer` can be applied to it. Returns an
+  // empty string if it cannot. May be null.
   std::function<std::string(BytesView value)> decode{};
 
   std::optional<SearchCursor> cursor;
-  // A step ends once it has `limit` matches, `payload_bytes_max` bytes of them, or has run for `step_us`.
+  // One request of a search returns once it has `limit` matches or `payload_bytes_max` bytes of them, or has
+  // run for `step_us`.
   std::uint64_t limit = 100, payload_bytes_max = 8 << 20;
   std::int64_t step_us = 50 * kMsUs;
 };
 
 struct SearchPage {
   std::vector<MessageView> messages;
-  std::optional<SearchCursor> next;  // empty at the end
-  double progress = 1;               // 0..1, estimated from the sizes of the partitions
-  // The messages that this step has examined, and those that it has skipped because their records are
-  // damaged.
+  std::optional<SearchCursor> next;  // where the next request continues; empty if the search is complete
+  double progress = 1;  // the fraction of the search that is done, estimated from the sizes of the partitions
+  // How many messages were examined for this page of results, and how many were skipped because their log
+  // records are damaged.
   std::uint64_t scanned = 0, unreadable = 0;
 };
 
-// The thread that a replica's searches share.
+// The thread on which all message searches of a replica run.
 struct SearchThread {
   Executor& executor;
   Pacer& pacer;
 };
 
-// Runs one step of a search, on the search thread. It blocks on the disk, holds the store lock for one
-// partition's row at a time, and keeps about Bounds::search_read_bytes of messages in memory, or one larger
-// append.
+// Produces one page of results of a message search, on the search thread. It blocks on the disk, holds the
+// store lock for one partition's row at a time, and keeps about Bounds::search_read_bytes of messages in
+// memory, or one larger append.
 class MessageSearch {
  public:
-  // Returns the view of a decrypted match, or nullopt if its partition has been deleted.
+  // Converts a matching, decrypted message to its form in the response. Returns nullopt if its partition has
+  // been deleted.
   using Describe = FunctionRef<std::optional<MessageView>(Pid pid, const Message& message)>;
 
   // The arguments must outlive this object.
   MessageSearch(const Reader& reader, SearchThread& thread, const Resume& resume, const SearchQuery& query,
                 Describe describe);
 
-  // Call it once. The cursor always advances. Errors: not_found (the queue or partition),
-  // encryption_key_missing, internal (the log cannot be read), those of LakeReader.
+  // Searches until the page is full or its time is up, and always makes some progress. Call it once. Errors:
+  // not_found (the queue or partition), encryption_key_missing, internal (the log cannot be read), those of
+  // LakeReader.
   Task<RequestResult<SearchPage>> run();
 
  private:
@@ -91,9 +100,11 @@ class MessageSearch {
   Task<RequestResult<void>> search_partition(const store::Partition& row);
   Task<RequestResult<std::int64_t>> offset_at(const store::Partition& row, std::int64_t time_us) const;
   Task<RequestResult<void>> read_next(std::int64_t end);
-  // Adds the message to the page if it matches. The result says only whether SearchQuery::decode was called.
+  // Adds the message to the search results if it matches. Returns whether a binary payload had to be decoded,
+  // which is expensive, and not whether the message matched.
   bool add_if_match(const Message& decrypted);
-  // Sets `decoded` if it needs the JSON of a binary value.
+  // Returns whether the payload meets the query's conditions on key, header and JSON value. If a binary value
+  // had to be converted to JSON, stores that JSON in `decoded`.
   bool matches_content(BytesView payload, std::optional<std::string>& decoded) const;
   bool matches_value(const JsonValue& found) const;
   Task<void> pace();
@@ -109,7 +120,7 @@ class MessageSearch {
   const std::int64_t deadline_mono_us_;
   const std::optional<Uuid> message_id_;
   const std::optional<machine::Decimal> number_;
-  std::int64_t turn_mono_us_ = clock_.mono_us();  // the end of the last pace()
+  std::int64_t turn_mono_us_ = clock_.mono_us();  // when the search last resumed after yielding the thread
   Scope scope_;
   SearchCursor at_;
   SearchPage page_;

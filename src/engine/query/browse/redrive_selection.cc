@@ -12,7 +12,9 @@ namespace queen::query {
 RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max) {
-  constexpr std::size_t kRowsPerLock = 128;  // apply waits while the scan holds the store's lock
+  // Few dead letters are read at a time, because log entries cannot be applied while the scan holds the
+  // store's lock.
+  constexpr std::size_t kRowsPerLock = 128;
   DeadLetterFilter wanted{.queue = std::nullopt,
                           .group = filter.group,
                           .partition = filter.partition,
@@ -25,9 +27,9 @@ RedriveSelection select_for_redrive(const store::SharedStore& store, std::string
     };
 
   RedriveSelection out;
-  // The table is ordered by id, which is not the order of failure: ids are random within a millisecond, and
-  // come from the clocks of all nodes. So the oldest matches are collected in a heap, whose top is the
-  // newest.
+  // Dead letters are stored in order of id, which is not the order of failure: ids are random within a
+  // millisecond, and come from the clocks of all nodes. So the oldest matches are collected in a heap, whose
+  // top is the newest.
   std::priority_queue<std::tuple<std::int64_t, Pid, std::int64_t, Uuid>> oldest;
   const auto visit = [&](const store::View& view,
                          const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {

@@ -9,13 +9,14 @@
 namespace queen::query {
 
 struct RedriveSelection {
-  std::vector<Uuid> oldest;   // by time of failure, then by partition and offset
-  std::uint64_t later = 0;    // further matches
-  std::uint64_t skipped = 0;  // matches that cannot be redriven
+  // The ids of the oldest matching dead letters, by time of failure, partition and offset.
+  std::vector<Uuid> oldest;
+  std::uint64_t later = 0;    // how many more dead letters match the filter, beyond those in `oldest`
+  std::uint64_t skipped = 0;  // how many dead letters match the filter but cannot be redriven
 };
 
-// Scans all dead letters of the queue (store_scan.h), in memory that depends only on `oldest_max`.
-// Thread-safe.
+// Returns up to `oldest_max` of the queue's oldest dead letters that match `filter` and can be delivered
+// again. Scans all its dead letters, in memory that depends only on `oldest_max`. Thread-safe.
 RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max);

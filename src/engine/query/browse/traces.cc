@@ -29,7 +29,8 @@ std::optional<TraceEvent> read_trace(const store::View& view, BytesView key) {
   return event;
 }
 
-// Returns the size of the fields that a client chooses, each of which may be as long as a whole request.
+// Returns the total size of the client-supplied fields of a trace event, each of which may be as long as a
+// whole request.
 std::size_t text_bytes(const store::TraceRow& row) {
   std::size_t bytes = row.data.size() + row.event_type.size();
   for (const auto* field : {&row.message_id, &row.group, &row.worker}) bytes += *field ? (*field)->size() : 0;
@@ -49,8 +50,8 @@ std::optional<Pid> Traces::partition(const std::string& tenant, std::string_view
   return find_partition(store_, tenant, text);
 }
 
-// Returns one page of the rows under a prefix, in descending order. The rows are counted first, so that only
-// the page is held in memory.
+// Returns one page of the trace events whose keys in `table` start with `prefix`, in descending order. The
+// events are counted first, so that only the page is held in memory.
 template <class Key, class Row>
 TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, const PageRange& range) const {
   const auto key_of = [](const store::Stored<Key, Row>& stored) {
@@ -66,9 +67,10 @@ TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, co
   });
   if (range.offset >= out.total) return out;
 
-  const std::uint64_t end = out.total - range.offset;  // of the page, in ascending order
+  // The index after the page's last event, counting in ascending order.
+  const std::uint64_t end = out.total - range.offset;
   const std::uint64_t begin = end - std::min<std::uint64_t>(end, range.limit);
-  std::vector<Bytes> keys;  // the page's keys in kTraces, in ascending order
+  std::vector<Bytes> keys;  // the keys of the page's trace events, in ascending order
   std::uint64_t at = 0;
   each_row(store_, table, prefix, [&](const store::View& view, const store::Stored<Key, Row>& stored) {
     if (!shows_trace(range.visible, view, key_of(stored)) || at++ < begin) return true;
@@ -83,7 +85,7 @@ TracePage Traces::page(const store::Table<Key, Row>& table, BytesView prefix, co
     if (out.ended_early) break;
 
     auto event = read_trace(store_.read(), *key);
-    if (!event) continue;  // deleted meanwhile
+    if (!event) continue;  // the trace event was deleted after its key was collected
     bytes += text_bytes(event->row);
     out.events.push_back(std::move(*event));
   }
@@ -108,7 +110,8 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   each_row(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name),
            [&](const store::View& view, const store::TraceNameKey& at, const Bytes& trace) {
              if (!shows_trace(visible, view, trace)) return;
-             // Without its trailing sequence number, the key of a trace identifies the message.
+             // Count the distinct messages. Without its trailing sequence number, the key of a trace event
+             // identifies its message.
              messages.insert(xxh3_128(BytesView(trace).substr(0, trace.size() - kSequenceBytes)));
              ++out.traces;
              out.last_seen = at.created_at;

@@ -15,14 +15,16 @@ namespace queen::query {
 
 struct TraceEvent {
   std::optional<Pid> pid;
-  std::optional<std::string> queue, partition;  // empty if the partition does not exist
+  // Where the traced message is; empty if its partition does not exist.
+  std::optional<std::string> queue, partition;
   std::string transaction_id;
   store::TraceRow row;
 };
 struct TracePage {
   std::vector<TraceEvent> events;  // newest first
   std::uint64_t total = 0;
-  bool ended_early = false;  // the page was cut at PageRange::bytes_max
+  // The page has fewer events than requested, because it reached its limit in bytes.
+  bool ended_early = false;
 };
 struct TraceName {
   std::string name;
@@ -30,16 +32,17 @@ struct TraceName {
   std::int64_t last_seen = 0;
 };
 struct TraceNamesPage {
-  std::vector<TraceName> names;  // ascending
+  std::vector<TraceName> names;  // sorted by name
   std::uint64_t total = 0;
 };
 
-// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread.
+// Lists the trace events of messages. Thread-safe. Methods scan the store (store_scan.h), so do not call them
+// on a thread that serves connections.
 class Traces {
  public:
   explicit Traces(const store::SharedStore& store) : store_(store) {}
 
-  // Returns the partition whose number or UUID is `text`.
+  // Returns the tenant's partition whose numeric id or UUID is `text`, if any.
   std::optional<Pid> partition(const std::string& tenant, std::string_view text) const;
   TracePage of_message(const std::string& tenant, Pid pid, const std::string& transaction_id,
                        const PageRange& range) const;

@@ -13,8 +13,8 @@
 namespace queen::query {
 namespace {
 
-// Returns the place of one message in the queue's log that is older than `start_us`, if there is any. The
-// store's lock is released after each partition, so that apply is not blocked for long.
+// Returns the partition and offset of one message in the queue's log that is older than `start_us`, if there
+// is any. The store's lock is released after each partition, so that log entries can be applied meanwhile.
 std::optional<LakeRange> message_before(const store::SharedStore& store, const LakeSource& source,
                                         std::int64_t start_us) {
   for (Pid from{0};;) {
@@ -66,8 +66,8 @@ Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std
   const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
   if (!older) co_return RequestResult<void>();
 
-  // The lake may have the older message after all, if the sink was changed to start at `earliest` before it
-  // wrote its first window.
+  // The lake may have the message from before the sink's start time after all, if the sink was changed to
+  // start at `earliest` before its first commit.
   const auto in_lake = co_await reader_.load()->find(std::move(source), *older);
   if (!in_lake) co_return in_lake.error();
   if (in_lake->offset < older->end) co_return RequestResult<void>();
@@ -120,8 +120,9 @@ std::optional<PartitionHistory> History::of(const std::string& tenant, const std
   return pid ? of(*pid) : std::nullopt;
 }
 
-// The commit pointer is read after the partition's row. Retention removes only what the sink has committed,
-// so this pointer covers every offset below the row's log_start.
+// Returns what is needed to read a partition from the lake, including the sink's commit pointer (the KV row
+// that says what it has committed). The pointer is read after `at` was, and retention removes only what the
+// sink has committed, so it covers every offset that `at` shows as removed from the log.
 RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
   if (reader_ == nullptr)
     return RequestError{ErrorCode::lake_unavailable,
@@ -172,9 +173,10 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  // The lake has no message at or after the sink's committed time, so a search from there on is answered
-  // without the lake. A node that was restored from a backup depends on this: the files that its commit
-  // pointer names may be gone, and its sink continues the lake only after it has repeated the later erasures.
+  // The lake has no message at or after the time up to which the sink has committed, so a search from there
+  // on is answered without the lake. A node that was restored from a backup depends on this: the lake files
+  // that the backup refers to may be gone, and the sink commits again only after it has reapplied the
+  // erasures made since the backup.
   const auto committed_us = [&] {
     const auto view = store_.read();
     return machine::mirrored_before_us(view, partition.tenant, partition.queue, partition.sink,

@@ -36,28 +36,30 @@ class SharedStore;
 
 namespace queen::query {
 
-// A partition that has offsets below its log, as this node has applied it.
+// Describes the messages of a partition that retention has removed from the log and that are read from the
+// lake, according to this node's applied state.
 struct PartitionHistory {
   Pid pid;
   store::Partition row;
   std::string tenant, queue, sink;
-  bool encrypted = false;      // whether the queue has encryption enabled
-  LakeRange range;             // all offsets below log_start, until the caller narrows the range
-  std::int64_t newest_us = 0;  // no message of the history is later than this
+  bool encrypted = false;  // whether the queue has encryption enabled
+  LakeRange range;         // the offsets to read from the lake: all below the log's start, unless narrowed
+  std::int64_t newest_us = 0;  // no message to be read from the lake has a later timestamp
 
-  // Returns false if no message in the range is at or after `since_us`.
+  // Returns false if the lake certainly has no message of the partition's `range` at or after `since_us`.
   bool may_have(std::int64_t since_us) const { return std::max(range.times.from, since_us) <= newest_us; }
   // Returns a copy whose range is narrowed to the offsets `first`..`last`.
   PartitionHistory only(std::uint64_t first, std::uint64_t last) const;
 };
 
-// Thread-safe. Methods take the store's read lock. Tasks borrow their arguments, and have the errors of
-// LakeReader. They may end on the LakeReader's thread, so the caller must leave that thread before it blocks.
+// Reads from the lake the messages that retention has removed from the log. Thread-safe. Methods take the
+// store's read lock. Tasks borrow their arguments, and have the errors of LakeReader. They may end on the
+// LakeReader's thread, so the caller must leave that thread before it blocks.
 class History {
  public:
   explicit History(const store::SharedStore& store) : store_(store) {}
 
-  // Reads fail until a reader is attached. `reader` must outlive the broker's threads.
+  // Sets the object that reads the lake; until then, reads fail. `reader` must outlive the broker's threads.
   void attach(LakeReader& reader) { reader_ = &reader; }
   RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const;
   // Checks that readBeyondRetention can be turned on. Fails with lake_not_maintained if the log has messages
@@ -67,19 +69,22 @@ class History {
                                                   std::string sink) const;
 
   bool enabled(const std::string& tenant, const std::string& queue) const;
-  // Both overloads return nullopt unless the partition has offsets below its log that may be read.
+  // Both overloads describe the partition's messages that have left the log and may be read from the lake.
+  // They return nullopt if there are none.
   std::optional<PartitionHistory> of(Pid pid) const;
   std::optional<PartitionHistory> of(const std::string& tenant, const std::string& queue,
                                      std::string_view partition) const;
 
-  // Like LakeReader::read(), but the partitions may be of several queues.
+  // Reads the range of offsets of each partition from the lake, until the payloads total `bytes_max`. The
+  // partitions may belong to several queues.
   Task<std::vector<RequestResult<LakeMessages>>> read(std::span<const PartitionHistory> partitions,
                                                       std::uint64_t bytes_max) const;
   Task<RequestResult<LakeMessages>> read(PartitionHistory partition) const;
-  // Returns the first message at or after `since_us`, or the offset at which the log starts.
+  // Returns the partition's first message in the lake at or after `since_us` or, if there is none, the offset
+  // at which its log starts.
   Task<RequestResult<LakeOffset>> find(PartitionHistory partition, std::int64_t since_us) const;
-  // Like the methods of LakeReader with these names. They cover the whole queue; `any` is any of its
-  // partitions.
+  // scan() loads the next row groups of a queue's lake, and visit_newest() visits its newest records (see
+  // LakeReader). `any` may be any partition, and only identifies the queue.
   Task<RequestResult<LakeStep>> scan(const PartitionHistory& any, LakePosition position) const;
   Task<RequestResult<void>> visit_newest(const PartitionHistory& any, TimeSpan times,
                                          LakeReader::Visit visit) const;

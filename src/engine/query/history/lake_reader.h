@@ -10,28 +10,35 @@
 
 namespace queen::query {
 
-// The lake of one queue.
+// Identifies the lake table of one queue, and how much of it is committed.
 struct LakeSource {
   std::string tenant, queue, sink;
-  std::string pointer;  // the sink's commit pointer (docs/formats/bucket.md); empty if there is none
+  // The value of the KV row that names the sink's last commit (the commit pointer, docs/formats/bucket.md);
+  // empty if there is none.
+  std::string pointer;
 };
 
 struct LakeRange {
   std::string partition;
-  // Records outside this span are purged, erased, or of an earlier partition with the same name.
+  // Only lake records with a timestamp in this span are read. The others were purged or erased, or belong to
+  // an earlier partition with the same name.
   TimeSpan times;
-  std::uint64_t from = 0, end = 0;                        // offsets; `end` is exclusive
-  std::uint64_t count_max = 10'000, bytes_max = 8 << 20;  // the first message may have any size
-  // If set, the times of a LakeRun that is known to contain all the offsets, which saves searching for them.
+  std::uint64_t from = 0, end = 0;  // the offsets to read; `end` is exclusive
+  // Limits on the messages that one read of the lake returns. The first message is returned whatever its
+  // size.
+  std::uint64_t count_max = 10'000, bytes_max = 8 << 20;
+  // If set, a span of time that is known to contain all the wanted offsets, which saves searching the lake
+  // for them.
   std::optional<TimeSpan> located = {};
-  std::int64_t created_at = 0;  // of the partition, in µs
+  std::int64_t created_at = 0;  // when the partition was created, in µs
 };
 
 struct LakeMessages {
-  // The offset of the first message; at most LakeRange::end. It is above LakeRange::from if the earlier
-  // messages have expired or, when `from` is 0, were pushed before the sink began to mirror the queue.
+  // The offset of the first message that was read from the lake; at most LakeRange::end. It is above the
+  // requested LakeRange::from if the earlier messages have expired or, when `from` is 0, were pushed before
+  // the sink began to copy the queue.
   std::uint64_t start = 0;
-  Messages read = {};  // consecutive from `start`, in plaintext
+  Messages read = {};  // the messages, decrypted, with consecutive offsets from `start`
 };
 
 struct LakeOffset {
@@ -39,15 +46,15 @@ struct LakeOffset {
   std::int64_t ts_us = 0;
 };
 
-// The records of one partition in some adjacent row groups.
+// The offsets and times of one partition's records in some adjacent Parquet row groups of the lake.
 struct LakeRun {
   std::string partition;
   std::uint64_t first = 0, last = 0;
   TimeSpan times;
 };
 
-// Names a row group. If `file` is empty or has been rewritten since, the position is that of the row group
-// that holds the records of `partition` at `ts_us`.
+// Identifies a Parquet row group of the lake, by file and index. If `file` is empty or has been rewritten
+// since, it means the row group that holds the records of `partition` at `ts_us`.
 struct LakePosition {
   std::int64_t ts_us = 0;
   std::string partition = {}, file = {};
@@ -56,7 +63,8 @@ struct LakePosition {
 };
 
 struct LakeStep {
-  std::vector<LakeRun> runs;  // empty at the end of the lake
+  // What the loaded row groups hold of each partition; empty at the end of the lake.
+  std::vector<LakeRun> runs;
   LakePosition next;
 };
 
@@ -66,33 +74,36 @@ inline RequestError no_maintained_lake() {
           "or `maintenance` in the tenant's sink"};
 }
 
-// Thread-safe. Tasks end on the reader's thread, at most 30 s after they have begun to run. Errors:
-// lake_unavailable (the bucket fails, or an object is damaged), lake_range_lost. The text of an error names
-// the offsets, and the object if there is one.
+// Reads messages from a queue's table in S3. Thread-safe. Tasks end on the reader's thread, at most 30 s
+// after they have begun to run. Errors: lake_unavailable (the bucket fails, or an object is damaged),
+// lake_range_lost. The text of an error names the offsets, and the object if there is one.
 class LakeReader {
  public:
   virtual ~LakeReader() = default;
 
-  // Returns the name of the sink whose table can serve the queue. Errors: lake_not_maintained,
-  // lake_unavailable (the sink is starting).
+  // Returns the name of the sink from whose Iceberg table the queue's old messages can be read. Errors:
+  // lake_not_maintained, lake_unavailable (the sink is starting).
   virtual RequestResult<std::string> sink_of(const std::string& tenant, const std::string& queue) const = 0;
 
-  // Reads the ranges together, file by file, until their payloads total `bytes_max`. A range ends early
-  // before a message that cannot be read, and fails if its first message cannot be read.
+  // Reads several ranges of offsets from the lake together, file by file, until their payloads total
+  // `bytes_max`. A range ends early before a message that cannot be read, and fails if its first message
+  // cannot be read.
   virtual Task<std::vector<RequestResult<LakeMessages>>> read(LakeSource source,
                                                               std::vector<LakeRange> ranges,
                                                               std::uint64_t bytes_max) = 0;
-  // Returns the first message within `range.times`, or the offset `range.end`. Ignores `range.from`.
+  // Returns the offset and time of the partition's first message within `range.times`, or the offset
+  // `range.end` if there is none. Ignores `range.from`.
   virtual Task<RequestResult<LakeOffset>> find(LakeSource source, LakeRange range) = 0;
 
-  // Loads a few MiB of row groups from `position` on into the cache, and returns what they hold.
+  // Loads a few MiB of Parquet row groups from `position` on into the cache. Returns the offsets that they
+  // hold of each partition, and the position after them.
   virtual Task<RequestResult<LakeStep>> scan(LakeSource source, LakePosition position) = 0;
-  // Visits the records within `times`, newest file first. `visit` borrows the messages, and returns a time;
-  // records older than that time need not be visited.
+  // visit_newest() calls this for the lake's records within `times`, newest file first. It borrows the
+  // messages, and returns a time; records older than that time need not be visited.
   using Visit = std::function<std::int64_t(std::string_view partition, std::span<const Message> messages)>;
   virtual Task<RequestResult<void>> visit_newest(LakeSource source, TimeSpan times, Visit visit) = 0;
 
-  // For GET /metrics/prometheus.
+  // Returns the metrics of lake reads in Prometheus's text format, for GET /metrics/prometheus.
   virtual std::string metrics_text() const = 0;
 };
 

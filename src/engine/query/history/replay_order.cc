@@ -38,8 +38,9 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
                            .bytes_max = LakeRange().bytes_max};
 }
 
-// Gives each partition of the current step at most one turn, and returns lookups for up to one pop's worth of
-// messages. A partition whose run the group has finished leaves the step.
+// Goes round the partitions that have records in the row groups loaded from the lake, each at most once, and
+// returns reads for up to one pop's worth of messages. A partition is dropped from the round once the group
+// has read its loaded records.
 std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::GroupId id,
                                                        const machine::PopOutcome& asked) {
   const MutexLock lock(mutex_);
@@ -57,7 +58,8 @@ std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::Gr
                                                                : std::nullopt;
     if (!lookup) continue;
 
-    // A partition that cannot be claimed now, for example because it is leased, stays for a later turn.
+    // The partition goes to the back of the rotation. If it cannot be popped now, for example because it is
+    // leased, it is tried again later.
     replay.unread.push_back(pid);
     if (store::ready_at(view, pid, *group) > machine::safe_time_us(view)) continue;
     if (lookup->kind == machine::ColdRead::Kind::appends) {
@@ -80,15 +82,16 @@ Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead loo
   const auto head = co_await history_.read(*partition);
   if (!head || head->read.messages.empty()) co_return std::nullopt;
 
-  // A group that is at offset 0 is probably new, and needs the other partitions too. It starts with the first
-  // row group of the file instead of the row group of this partition.
+  // A consumer group that is at offset 0 is probably new, and needs the other partitions too. So its replay
+  // starts with the file's first Parquet row group, instead of the row group of this partition.
   co_return LakePosition{.ts_us = head->read.messages.front().ts_us,
                          .partition = lookup.from == 0 ? "" : partition->range.partition};
 }
 
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
-  // The runs that are left from the previous step could not be claimed yet. A bounded number of them stays.
+  // The partitions that are left over from the previously loaded row groups could not be popped yet. Keep a
+  // bounded number of them.
   replay.unread.resize(std::min(replay.unread.size(), bounds_.kept_runs.get()));
   std::map<Pid, Run> earlier = std::exchange(replay.runs, {});
   for (const Pid pid : replay.unread) replay.runs.insert(earlier.extract(pid));
@@ -114,13 +117,15 @@ std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::Gro
     if (is_behind && behind_count++ == 0) behind = lookup;
   }
 
-  // After a step with nothing for the group, the next step starts wherever the planner asks for.
+  // If the loaded row groups have nothing for the consumer group, forget the position in the lake. The next
+  // load then starts at the message that a pop asks for.
   replay.position = added > 0 ? std::optional(step.next) : std::nullopt;
   return 2 * behind_count > added ? behind : std::nullopt;
 }
 
-// Loads the next step, or the step at `start` if the replay has no position. Several pops may do this at
-// once: they share the downloads, and only the first to finish installs the step.
+// Loads the next row groups of a replay from the lake or, if the replay has no position yet, those with the
+// first message of `start`. Several pops may do this at once: they share the downloads, and only the first to
+// finish updates `replay`.
 Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const PartitionHistory& any,
                                 machine::ColdRead start) {
   const auto locked = [this](const auto& work) {
@@ -134,7 +139,8 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   if (!from) co_return;
 
   auto scanned = co_await history_.scan(any, *from);
-  // A failed scan counts as an empty step. The pop then reads the lake itself, and reports the error.
+  // A failure to load row groups is treated as loading none. The pop then reads the lake itself, and reports
+  // the error.
   const LakeStep step = std::move(scanned).value_or(LakeStep());
   const auto behind = locked([&] {
     mutex_.assume_held();
@@ -142,7 +148,8 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   });
   if (!behind) co_return;
 
-  // Most partitions have unread messages from before this step, so the replay starts again at an earlier one.
+  // Most partitions have unread messages from before the row groups just loaded, so the replay starts again
+  // at an earlier position in the lake.
   const auto earlier = co_await position_of(*behind);
   if (earlier && earlier->ts_us < from->ts_us)
     locked([&] { replay = Replay{.position = earlier, .runs = {}, .unread = {}}; });
@@ -182,8 +189,8 @@ void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) 
   LakeRange& range = partition.range;
   if (found == replay->runs.end()) return;
 
-  // A run that begins before the history does may include records of an earlier partition with the same name,
-  // so its offsets cannot be trusted.
+  // If the partition's loaded records (`run`) begin before the time from which its lake records are valid,
+  // they may include records of an earlier partition with the same name, so their offsets cannot be trusted.
   const Run& run = found->second;
   const bool starts_in_run =
       std::cmp_greater_equal(range.from, run.first) && std::cmp_less_equal(range.from, run.last);

@@ -30,45 +30,52 @@
 
 namespace queen::query {
 
-// Thread-safe. It follows the 64 most recent groups, and keeps one step of LakeReader::scan() for each.
+// Orders a consumer group's reads from the lake so that each Parquet row group is downloaded about once. It
+// tracks the 64 most recent groups, and remembers for each what the row groups loaded last contain.
+// Thread-safe.
 class ReplayOrder {
  public:
   ReplayOrder(const store::SharedStore& store, const History& history, const Bounds& bounds)
       : store_(store), history_(history), bounds_(bounds) {}
 
-  // Returns the lookups to serve in place of `asked.cold_reads`, or none if the planner's lookups should be
-  // served. `first` is the partition of the first of `asked.cold_reads`.
+  // Returns reads of the lake that follow the order of its files, to be made in place of those that the pop
+  // asked for (`asked.cold_reads`). Returns none if the pop's own reads should be made. `first` is the
+  // partition of the first of those.
   Task<std::vector<machine::ColdRead>> choose(const std::string& group, const machine::PopOutcome& asked,
                                               const PartitionHistory& first);
-  // If `partition.range` starts inside the partition's run in the group's current step, ends the range with
-  // that run and sets LakeRange::located, so that the read needs only row groups that are cached.
+  // If `partition.range` starts in the row groups that are loaded for the group's replay, shortens the range
+  // to end with them and sets LakeRange::located, so that the read needs only cached row groups.
   void narrow(const std::string& group, PartitionHistory& partition);
-  // Removes the partition from the group's current step, after a read of its history has failed.
+  // Stops choosing the partition for the group's replay until further row groups are loaded. Call it after a
+  // read of the partition from the lake has failed.
   void leave_out(const std::string& group, const PartitionHistory& partition);
 
  private:
-  // The offsets, both inclusive, and the times of one partition's records in a step.
+  // The offsets, both inclusive, and the times of one partition's records in the row groups loaded from the
+  // lake.
   struct Run {
     std::int64_t first = 0, last = 0;
     TimeSpan times;
   };
   struct Replay {
-    std::optional<LakePosition> position;  // where the next step starts; empty if that is not known
+    // Where in the lake the next row groups are loaded from; empty if unknown.
+    std::optional<LakePosition> position;
     std::map<Pid, Run> runs;
-    std::deque<Pid> unread;  // the partitions whose runs may have unread messages, in order of their turns
+    // The partitions whose loaded records may be unread, in the order in which pops get them.
+    std::deque<Pid> unread;
   };
 
   static std::string key_of(const std::string& group, const PartitionHistory& any);
-  // Returns the lookup that the planner would need for the group's next claim in the partition, or nullopt if
-  // the group has nothing left to read up to the end of `run`.
+  // Returns the read of the lake that the group's next pop from the partition needs, or nullopt if the group
+  // has nothing left to read up to the last offset of `run`.
   std::optional<machine::ColdRead> lookup_for(const store::View& view, const store::Group& group, Pid pid,
                                               const Run& run) const;
   std::vector<machine::ColdRead> take_turns(Replay& replay, store::GroupId id,
                                             const machine::PopOutcome& asked);
   Task<std::optional<LakePosition>> position_of(machine::ColdRead lookup);
   Task<void> advance(Replay& replay, store::GroupId id, const PartitionHistory& any, machine::ColdRead start);
-  // Makes `step` the replay's current step. If the group has yet to read messages from before the step in
-  // most of its partitions, returns the lookup of one such partition.
+  // Makes `step`, the contents of newly loaded row groups, current for the replay. If the consumer group has
+  // yet to read earlier messages in most of those partitions, returns the read that one such partition needs.
   std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step)
       REQUIRES(mutex_);
 

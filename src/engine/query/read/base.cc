@@ -11,7 +11,8 @@
 namespace queen::query {
 namespace {
 
-// Returns the first survivors among `offsets`. Only the first may exceed `bytes_max`, which counts payloads.
+// Returns the first records within `offsets` that compaction has kept, up to `count_max` records and
+// `bytes_max` bytes of payloads. The first record is returned whatever its size.
 Result<qlog::ReadBatch> read_survivors(qlog::QueueLogs& logs, LogId log, const store::BaseRow& base,
                                        OffsetRange offsets, std::uint64_t bytes_max, std::size_t count_max) {
   qlog::ReadBatch out;
@@ -19,7 +20,7 @@ Result<qlog::ReadBatch> read_survivors(qlog::QueueLogs& logs, LogId log, const s
   for (std::int64_t next = offsets.first; next <= std::min(offsets.last, base.blocks.last_offset);) {
     const auto block = read_block(logs, log, base.blocks, next);
     if (!block && out.messages.empty()) return block.error();
-    if (!block) break;  // the next read reports it
+    if (!block) break;  // return the records read so far; the next read reports the error
     for (const Survivor& one : block->survivors) {
       if (one.offset < next || base.hides(one.offset, one.created_at)) continue;
 
@@ -27,7 +28,8 @@ Result<qlog::ReadBatch> read_survivors(qlog::QueueLogs& logs, LogId log, const s
       if (one.offset > offsets.last) return out;
       if (!out.messages.empty() && (bytes > bytes_max || out.messages.size() == count_max)) return out;
 
-      // The result may be sent as one Kafka record batch, whose offsets are 32-bit distances from its first.
+      // The result may be sent as one Kafka record batch, which stores each offset as a 32-bit distance from
+      // the first, so the span of offsets is limited.
       if (out.messages.empty()) offsets.last = std::min(offsets.last, one.offset + (INT32_MAX - 1));
       if (out.buffers.empty() || out.buffers.back() != block->buffers.back())
         out.buffers.insert(out.buffers.end(), block->buffers.begin(), block->buffers.end());
@@ -40,8 +42,8 @@ Result<qlog::ReadBatch> read_survivors(qlog::QueueLogs& logs, LogId log, const s
   return out;
 }
 
-// Returns the first visible record of the base at or after `time_us`. Times ascend with offsets, so this is a
-// binary search over the blocks.
+// Returns the first compacted record at or after `time_us` that has not been removed. Times ascend with
+// offsets, so this is a binary search over the blocks that hold the compacted records.
 Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId log,
                                                     const store::BaseRow& base, std::int64_t time_us) {
   std::optional<Reader::Position> found;
@@ -68,7 +70,8 @@ Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId
 
 }  // namespace
 
-// Returns `at` with the partition's base added, if the base has any offset that may be read.
+// Returns the partition's offsets `at`, extended to include its compacted records (its base) if any of them
+// may be read.
 std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::optional<Offsets> at) {
   if (!at || at->log_start == 0) return at;
   const auto base = store::kBases.get(view, at->pid);
@@ -78,9 +81,10 @@ std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::o
   return at;
 }
 
-// Reads `at` again from the store, and returns whether the partition's base or log_start has changed. `at`
-// keeps its old end, so that the read returns no later messages. It takes the new end only if a cleaning pass
-// has reached the old one, because later records may then have superseded all that the read could return.
+// Refreshes `at`, the copy of a partition's offsets, from the store, and returns whether the compacted
+// records or the log's start have changed. `at` keeps its old end offset, so that the read returns no later
+// messages. It takes the new end only if compaction has reached the old one, because later records may then
+// have superseded all that the read could return.
 bool Reader::renew(std::optional<Offsets>& at) const {
   const Offsets old = *at;
   const auto view = store_.read();
@@ -98,8 +102,9 @@ bool Reader::renew(std::optional<Offsets>& at) const {
   return changed;
 }
 
-// Like read_log(), but reads the base if `from` is below log_start. If the base has no record from `from` on,
-// the read continues at log_start.
+// Reads a partition from the offset `from`: from its compacted records if `from` is below the log's start,
+// and otherwise from the log. If no compacted record is at or after `from`, the read continues at the log's
+// start.
 Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Offsets>& at, std::uint64_t from,
                                                               qlog::ReadLimits limits) const {
   while (at && from >= at->first_readable) {
@@ -118,16 +123,17 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_with_base(std::optional<Offs
     auto batch = read_log(at, in_base ? at->log_start : from, limits);
     if (!batch || *batch || !at) return batch;
 
-    // log_start has passed the offset. If a cleaning pass moved it, the records are now in a new base.
+    // The start of the log has moved past the requested offset. If compaction moved it, the records are now
+    // among the compacted ones, so refresh the offsets and try again.
     renew(at);
     if (at && !at->base) break;
   }
   return std::optional<qlog::ReadBatch>();
 }
 
-// Returns the first record of the base at or after `time_us`, or else `in_log`, the result of the same search
-// in the log. The log must have been searched first: records move only from the log to the base, so in this
-// order none is missed.
+// Returns the first compacted record at or after `time_us`, or else `in_log`, the result of the same search
+// in the uncompacted log. The log must have been searched first: records move only from the log to the
+// compacted part, so in this order none is missed.
 Result<Reader::Position> Reader::earlier_in_base(std::optional<Offsets> at, std::int64_t time_us,
                                                  Position in_log) const {
   for (renew(at); at && at->base;) {

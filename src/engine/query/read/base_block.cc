@@ -49,8 +49,8 @@ Bytes BlockWriter::take() {
   frame.payload = payload;
   qlog::append_frame(out, frame);
 
-  // The first block's framing is charged to the first record, because a cleaning pass counts it that way when
-  // it applies retentionBytes.
+  // The first block's header bytes are counted in the size of the first compacted record, because the log
+  // cleaner counts them that way when it applies retentionBytes.
   if (chain_.bytes == 0) chain_.first_bytes += std::ssize(out) - records_bytes;
   chain_.bytes += std::ssize(out);
   return out;
@@ -81,7 +81,8 @@ Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockCha
                              chain.pid.value)};
   };
 
-  // In the log, a block is one message, whose offset is that of the block's last survivor.
+  // In the log, a block of compacted records is stored as one message, under the offset of the block's last
+  // record.
   const auto found = logs.locate(log, chain.pid, static_cast<std::uint64_t>(offset), 1);
   if (!found) return found.error();
   if (found->empty()) return missing();
@@ -93,8 +94,8 @@ Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockCha
 
   auto block = decode_block(batch->messages.front().frame.payload);
   if (!block) return block;
-  // The offsets of a base have gaps, so a lost block would go unnoticed without this check: if the previous
-  // block reaches `offset`, the log should have returned that block.
+  // Compacted offsets have gaps, so a lost block would go unnoticed without this check: if the previous block
+  // reaches `offset`, the log should have returned that block.
   if (block->previous >= offset || std::cmp_not_equal(block->survivors.back().offset, last)) return missing();
   block->buffers = std::move(batch->buffers);
   return block;

@@ -9,30 +9,33 @@ namespace queen::query {
 
 // A record that compaction has kept.
 struct Survivor {
-  std::int64_t offset = 0, created_at = 0;  // as in the log
-  std::int64_t tombstone_at = 0;  // when a cleaning pass first kept this tombstone; 0 for other records
+  std::int64_t offset = 0, created_at = 0;  // the offset and timestamp that the record had before compaction
+  std::int64_t tombstone_at = 0;            // when compaction first kept this tombstone; 0 for other records
   qlog::MessageFrame frame = {};
 };
 
 struct Block {
-  std::int64_t previous = -1;            // the last offset of the block before it
-  std::vector<Survivor> survivors = {};  // at least one, ascending; their frames borrow their bytes
+  std::int64_t previous = -1;  // the last offset of the preceding block of compacted records, or -1
+  // The block's records: at least one, in offset order. They refer to the bytes that they were decoded from.
+  std::vector<Survivor> survivors = {};
   std::vector<std::shared_ptr<const Bytes>> buffers = {};
 };
 
-// Encodes the consecutive blocks of one base, and keeps their totals.
+// Encodes the records that compaction keeps of one partition into consecutive blocks, and tracks their count,
+// size and range.
 class BlockWriter {
  public:
   explicit BlockWriter(Pid chain) { chain_.pid = chain; }
 
   static std::size_t bytes_of(const Survivor& survivor);
-  // Offsets must ascend.
+  // Adds a record that compaction keeps to the current block. Offsets must ascend from call to call.
   void add(const Survivor& survivor);
   std::size_t pending_bytes() const { return survivors_.size(); }
-  // Ends the current block, and returns the uncompressed payload section of the log record that will hold it.
-  // Returns no bytes if no survivor has been added since the last call.
+  // Ends the current block of compacted records, and returns it as the uncompressed payload of a log record.
+  // Returns no bytes if no record has been added since the last call.
   Bytes take();
-  // Describes the blocks so far. It is valid only while no bytes are pending.
+  // Returns the count, size and range of the compacted records written so far. Valid only if take() was
+  // called after the last add().
   const store::BlockChain& chain() const { return chain_; }
 
  private:
@@ -41,12 +44,12 @@ class BlockWriter {
   Bytes survivors_;
 };
 
-// Decodes the payload of a block's message, from which the result borrows. Errors: corrupt.
+// Decodes a block of compacted records. The result borrows from `payload`. Errors: corrupt.
 Result<Block> decode_block(BytesView payload);
 
-// Reads the block that holds the first record at or after `offset`, which must be in 0..chain.last_offset.
-// Waits for the disk. Errors: corrupt (the block is damaged or missing; it is also missing once the base has
-// been replaced), unavailable.
+// Reads the block that holds the first compacted record at or after `offset`, which must be in
+// 0..chain.last_offset. Waits for the disk. Errors: corrupt (the block is damaged or missing; it is also
+// missing once a later compaction has replaced it), unavailable.
 Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockChain& chain,
                          std::int64_t offset);
 

@@ -14,7 +14,8 @@ bool wants_hashes(const ColdRead& lookup) {
   return lookup.bytes_max == 0;
 }
 
-// A lookup of hashes has no limit in bytes.
+// Returns whether a lookup of appends has read enough after `bytes`. A lookup that wants transaction id
+// hashes has no limit in bytes.
 bool reaches_bytes_max(const ColdRead& lookup, std::uint64_t bytes) {
   return !wants_hashes(lookup) && bytes >= lookup.bytes_max;
 }
@@ -119,7 +120,8 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
     if (index_ended || static_cast<std::int64_t>(locations->back().base_offset) > lookup.to) break;
   }
 
-  // Offsets that the log lacks count as covered too, or the planner would ask for them again.
+  // Record the range as looked up even where the log lacks offsets. Otherwise the command would ask for those
+  // offsets again forever.
   const std::int64_t covered_to =
       reaches_bytes_max(lookup, bytes) ? std::min(lookup.to, next - 1) : lookup.to;
   facts.covered.push_back({.pid = lookup.pid, .from = lookup.from, .to = covered_to});
@@ -132,7 +134,8 @@ Status ColdLog::look_back(const machine::AckCommand& ack, machine::AckOutcome& o
     const ColdRead& range = look_back.range;
     std::int64_t to = range.to;
 
-    // Search backwards in growing steps, because a repeated ack is nearly always a recent one.
+    // Search the log backwards for the acked ids in growing steps, because a repeated ack is nearly always of
+    // a recent message.
     const std::int64_t nearest = bounds_.look_back_messages;
     for (const std::int64_t step : {nearest, 16 * nearest, range.to - range.from + 1}) {
       if (items.empty() || to < range.from) break;

@@ -31,25 +31,29 @@
 
 namespace queen::query {
 
-// Thread-safe. Blocks on the disk: do not call it on a pipeline thread or under the store lock.
+// Looks up in the log the offsets, times and transaction ids of appends that are no longer described in
+// memory. Thread-safe. Blocks on the disk: do not call it on a thread that plans or applies commands, or
+// under the store lock.
 class ColdLog {
  public:
   // The arguments must outlive this object.
   explicit ColdLog(qlog::QueueLogs& logs, const Bounds& bounds = kDefaultBounds)
       : logs_(logs), bounds_(bounds) {}
 
-  // Adds the results of the lookups to `facts`. A corrupt append is added without hashes; the error is
-  // reported when its messages are read. Errors: full (over kMessagesMax), corrupt (an index), unavailable.
+  // Looks up appends in the log, and adds the results to `facts`. A corrupt append is added without its
+  // transaction id hashes; the error is reported when its messages are read. Errors: full (over
+  // kMessagesMax), corrupt (an index), unavailable.
   Status read(std::span<const machine::ColdRead> lookups, machine::ColdData& facts) const;
 
   // Returns whether the log has a record for every offset of the lookup. Errors: corrupt, unavailable.
   Result<bool> has_all(const machine::ColdRead& lookup) const;
 
-  // Searches the log for the acked ids that the planner found in no append row, and updates `outcome` for the
-  // items that repeat an ack of a completed message. Errors: as read().
+  // Searches the log for the acked transaction ids that were not found in memory, and updates `outcome` for
+  // those that repeat an ack of a completed message. Errors: full (over kMessagesMax), corrupt (an index),
+  // unavailable.
   Status look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) const;
 
-  // The most messages whose hashes one call of read() may load.
+  // The most messages whose transaction id hashes one call of read() may load from the log.
   static constexpr std::int64_t kMessagesMax = 1 << 20;
 
  private:

@@ -17,9 +17,9 @@ std::uint64_t payload_bytes_of(const FetchResults& results) {
   return bytes;
 }
 
-// Returns the index of the entry that is read first. With a strict limit, entries are read in the client's
-// order. Otherwise the index is a hash of the offsets, which changes as the client advances, so that a
-// partition with a backlog cannot use up the limit of every fetch and starve the entries after it.
+// Returns which of a fetch's partitions is read first. With a strict size limit, they are read in the
+// client's order. Otherwise the index is a hash of the offsets, which changes as the client advances, so that
+// a partition with a backlog cannot use up the limit of every fetch and starve the partitions after it.
 std::size_t first_entry_to_read(std::span<const FetchEntry> entries, const FetchLimits& limits) {
   if (limits.strict || entries.size() < 2) return 0;
   std::uint64_t offsets = 0;
@@ -27,7 +27,7 @@ std::size_t first_entry_to_read(std::span<const FetchEntry> entries, const Fetch
   return offsets == 0 ? 0 : xxh3_64(std::to_string(offsets)) % entries.size();
 }
 
-// Measures the processor time of a loop over the entries of a fetch, which must stay on one thread.
+// Measures the processor time of a loop over the partitions of a fetch. The loop must stay on one thread.
 class ReadTime {
  public:
   ReadTime(const FetchLimits& limits, std::size_t entries)
@@ -57,8 +57,8 @@ void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, 
 
 }  // namespace
 
-// Resets `result` to the partition's offsets, with an error if the entry's offset is in neither the log nor
-// the base. A partition that does not exist is reported as empty.
+// Resets `result` to the partition's start and end offsets, with OFFSET_OUT_OF_RANGE if the requested offset
+// is in neither the log nor the compacted records. A partition that does not exist is reported as empty.
 void Reader::describe(const std::optional<Offsets>& at, const FetchEntry& entry, FetchEntryResponse& result) {
   result = {};
   if (at)
@@ -85,7 +85,8 @@ RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntr
   auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
   if (!batch) return log_error(batch.error());
   if (!*batch) {
-    // The offset was removed during the read, and `at` has the partition's new start.
+    // The requested offset was removed during the read. Report that, with the partition's new start offset
+    // from `at`.
     describe(at, entry, result);
     return {};
   }
@@ -116,8 +117,8 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
     }
   }
 
-  // The entries share the limits, because together they may ask for 8 GiB, and the first message of each may
-  // have any size.
+  // The partitions of a fetch share its size limits, because together they may ask for 8 GiB, and the first
+  // message of each may have any size.
   std::uint64_t left = limits.bytes_max, response_left = limits.response_bytes_max;
   const std::size_t first = first_entry_to_read(entries, limits);
   const ReadTime time(limits, entries.size());
@@ -130,7 +131,7 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
         std::max<std::uint64_t>(std::min({left, response_left, entry.bytes_max}), 1);
     if (const auto fetched = fetch_one(tenant, entry, bytes_max, limits, offsets[i], out[i]); !fetched) {
       // If this node lacks an encryption key, a fetch of a single queue fails as a whole, so that the client
-      // tries a node that may have the key. In a fetch of several queues, only the entry fails.
+      // tries a node that may have the key. In a fetch of several queues, only the affected partition fails.
       const auto same_queue = [&entry](const FetchEntry& other) { return other.queue == entry.queue; };
       if (fetched.error().code != ErrorCode::encryption_key_missing ||
           std::ranges::all_of(entries, same_queue))
@@ -144,15 +145,15 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
   return out;
 }
 
-// If the lake has served an entry up to the start of the log, appends the log's messages to `result`, within
-// the entry's `bytes_max` and the `left` bytes of the whole fetch.
+// If the messages that a fetch has read from the lake reach the start of the log, appends the log's messages
+// to `result`, within the partition's `bytes_max` and the `left` bytes of the whole fetch.
 void Reader::continue_in_log(const std::string& tenant, FetchEntry entry, FetchEntryResponse& result,
                              std::uint64_t& left) const {
   std::vector<Message>& messages = result.messages.messages;
   if (messages.empty() || messages.back().offset + 1 < result.log_start) return;
 
   entry.offset = messages.back().offset + 1;
-  entry.stored_batches = false;  // a stored batch could repeat messages that the lake has returned
+  entry.stored_batches = false;  // an undecoded Kafka batch could repeat messages that the lake has returned
   entry.bytes_max = std::min(left, bytes_left(entry.bytes_max, result.payload_bytes()));
   if (entry.bytes_max == 0) return;
 
@@ -175,9 +176,9 @@ Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::s
   auto out = fetch(tenant, entries, limits);
   if (!out) co_return out;
 
-  // Find the entries whose offsets are below the log and may be in the lake.
+  // Find the partitions of the fetch whose requested offsets have left the log and may be in the lake.
   std::vector<PartitionHistory> partitions;
-  std::vector<std::size_t> indexes;  // for each of `partitions`, the index of its entry
+  std::vector<std::size_t> indexes;  // for each of `partitions`, its index in the fetch request
   for (std::size_t i = 0; i < entries.size(); ++i) {
     const FetchEntry& entry = entries[i];
     FetchEntryResponse& result = (*out)[i];
@@ -200,8 +201,9 @@ Task<RequestResult<FetchResults>> Reader::read(const std::string& tenant, std::s
 
   const std::uint64_t used = payload_bytes_of(*out);
   const std::uint64_t bytes_max = std::min(limits.bytes_max, limits.response_bytes_max / 2);
-  // The lake gets what the log has left of the limit. Unless the limit is strict, it gets at least a quarter,
-  // so that entries with a backlog in the log cannot starve those that read the lake.
+  // Reads from the lake get what reads from the log have left of the fetch's size limit. Unless the limit is
+  // strict, they get at least a quarter, so that partitions with a backlog in the log cannot starve those
+  // that are read from the lake.
   const std::uint64_t share = std::max(bytes_left(bytes_max, used), limits.strict ? 0 : bytes_max / 4 + 1);
   const ResponseBudget::Charge charge = limits.budget != nullptr ? limits.budget->charge(used) : nullptr;
   auto found = co_await history_->read(partitions, share);
@@ -245,8 +247,8 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
   const auto found = earlier_in_base(at, entry.since_us, *in_log);
   if (!found) co_return log_error(found.error());
 
-  // Only a search from the beginning of the history finds the offset at which it starts. Other searches
-  // report 0, the lowest offset that the lake might have.
+  // Only a search from before the partition's oldest message in the lake finds the partition's first offset.
+  // Other searches report 0, the lowest offset that the lake might have.
   if (history)
     out.log_start =
         entry.since_us <= history->range.times.from ? std::min(found->offset, history->range.end) : 0;

@@ -12,12 +12,13 @@ bool is_newer(const MessageLocation& a, const MessageLocation& b) {
   return std::tie(a.timestamp, a.offset, a.pid) > std::tie(b.timestamp, b.offset, b.pid);
 }
 
-// A transaction id that is searched for among the ids of appends.
+// A transaction id that is being searched for, with its hash, by which appends record it.
 struct SoughtId {
   std::string_view text;
   Hash128 hash = xxh3_128(text);
 
-  // Returns the offset of the id in the append that starts at `base` and has `hashes` (see AppendIds).
+  // Returns the offset of the message with this transaction id in an append whose first offset is `base` and
+  // whose ids have the hashes `hashes` (see AppendIds).
   std::optional<std::int64_t> offset_in(std::int64_t base, BytesView hashes) const {
     const auto index = AppendIds{hashes}.find(text, hash);
     if (!index) return std::nullopt;
@@ -27,11 +28,14 @@ struct SoughtId {
 
 struct AppendRowSearch {
   std::optional<std::int64_t> found = {};
-  std::int64_t evicted_end = 0;  // the appends below this offset have no row, and may not have been searched
+  // The appends below this offset are no longer described in memory, so they must still be searched in the
+  // log.
+  std::int64_t evicted_end = 0;
 };
 
-// Searches a partition's append rows from the offset `from` on. Rows can be evicted whenever the store's lock
-// is released, so `evicted_end` is read again after each batch.
+// Searches for a transaction id in the in-memory rows that describe a partition's appends, from the offset
+// `from` on. Rows can be evicted whenever the store's lock is released, so the end of the evicted range is
+// read again after each batch.
 AppendRowSearch find_in_append_rows(const store::SharedStore& rows, Pid pid, std::int64_t from,
                                     const SoughtId& id, std::size_t rows_per_lock) {
   AppendRowSearch out;
@@ -69,14 +73,16 @@ class Reader::NewestScan {
     }
 
     std::sort_heap(heap_.begin(), heap_.end(), is_newer);
-    // A message is found twice if retention has removed it from the log between the two searches.
+    // Remove duplicates. A message is found twice if retention removed it between the search of the log and
+    // that of the lake.
     const auto place = [](const MessageLocation& one) { return std::pair(one.pid, one.offset); };
     heap_.erase(std::ranges::unique(heap_, {}, place).begin(), heap_.end());
     co_return std::move(heap_);
   }
 
  private:
-  // Returns false if the heap is full and the message is older than everything in it.
+  // Adds a message to the heap of the newest messages. Returns false if the heap is full and the message is
+  // older than everything in it.
   bool add(const MessageLocation& location) {
     if (heap_.size() == query_.count) {
       if (!is_newer(location, heap_.front())) return false;
@@ -87,7 +93,8 @@ class Reader::NewestScan {
     std::push_heap(heap_.begin(), heap_.end(), is_newer);
     return true;
   }
-  // Returns the time of the oldest message that could still enter the heap.
+  // Returns the earliest timestamp that a message can have and still be among the newest `query.count` found
+  // so far.
   std::int64_t oldest_wanted() const {
     return heap_.size() < query_.count ? query_.times.from : heap_.front().timestamp;
   }
@@ -95,7 +102,8 @@ class Reader::NewestScan {
     return query_.filter ? query_.filter(pid, offsets) : OffsetRanges{offsets};
   }
 
-  // Keeps the partition in `latest_` if it has a history that may end later than any other of its queue.
+  // Records the partition in `latest_` if it has messages in the lake, and they may be newer than those of
+  // the other partitions of its queue.
   void note_history(const store::View& view, Pid pid, const store::Partition& row) {
     if (store::first_readable(view, row) == row.log_start) return;
     auto& latest = latest_[row.queue.value];
@@ -117,8 +125,8 @@ class Reader::NewestScan {
         take(view, *pid, *view->partition(*pid));
     }
 
-    // take() runs under the store's lock. The partitions that it collects are searched after each step,
-    // because that may read the disk.
+    // take() only collects partitions, because it runs under the store's lock. Each batch of them is searched
+    // after the lock is released, because a search may read the disk.
     const std::uint64_t queue_id = qlog::Layout::queue_id(query_.tenant, queue).value;
     PartitionScan partitions(reader_.store_, query_.tenant, queue);
     for (bool more = true; more; found.clear()) {
@@ -196,8 +204,8 @@ class Reader::NewestScan {
     }
   }
 
-  // Adds messages from the history of a single partition. There a higher offset is newer, so only the last
-  // `query.count` wanted offsets are read.
+  // Adds a single partition's newest messages in the lake to the results. Within a partition a higher offset
+  // is newer, so only the last `query.count` wanted offsets are read.
   Task<RequestResult<void>> add_history(const PartitionHistory& partition) {
     const Pid pid = partition.pid;
     const auto first = co_await reader_.first_at_or_after(pid, 0, query_.times.from, resume_);
@@ -229,9 +237,10 @@ class Reader::NewestScan {
   const Reader& reader_;
   const NewestQuery& query_;
   const Resume& resume_;
-  std::vector<MessageLocation> heap_;  // its front is the oldest
-  // For each queue id: the partition whose history may have the newest message, paired with the time at which
-  // that partition's log starts.
+  // The newest messages found so far, with the oldest of them at the front.
+  std::vector<MessageLocation> heap_;
+  // For each queue id: the partition whose messages in the lake may be the newest, paired with the time at
+  // which that partition's log starts.
   std::map<std::uint64_t, std::pair<std::int64_t, Pid>> latest_;
 };
 
@@ -241,8 +250,8 @@ Task<RequestResult<std::vector<MessageLocation>>> Reader::newest(const NewestQue
   co_return co_await search.run();
 }
 
-// Searches the append rows first, because they are in memory. The ids of evicted appends must be read from
-// the log's records.
+// Returns the offset of the retained message with `transaction_id`. Searches the appends that are described
+// in memory first, because the ids of the others must be read from the disk.
 RequestResult<std::optional<std::int64_t>> Reader::find_in_log(const Offsets& at,
                                                                std::string_view transaction_id,
                                                                FunctionRef<bool()> is_late) const {
@@ -295,7 +304,8 @@ Task<RequestResult<std::optional<MessageLocation>>> Reader::find(Pid pid, std::s
           .timestamp = message.ts_us, .offset = static_cast<std::int64_t>(message.offset), .pid = pid};
     return !out;
   };
-  // The lake has no index of transaction ids, so the partition's history is read from its start.
+  // The lake has no index of transaction ids, so the partition's messages there are scanned from the
+  // beginning.
   const auto history = history_of(pid);
   for (ScanRange range{.from = 0, .end = history ? history->range.end : 0}; !out && range.from < range.end;) {
     if (is_late())

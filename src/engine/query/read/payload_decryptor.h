@@ -9,20 +9,21 @@
 
 namespace queen::query {
 
-// Thread-safe. The caller must not hold the store lock.
+// Decrypts stored message payloads for clients. Thread-safe. The caller must not hold the store lock.
 class PayloadDecryptor {
  public:
-  // The arguments must outlive this object. `cipher` is null on a node without a key.
+  // The arguments must outlive this object. `cipher` is null on a node without an encryption key.
   PayloadDecryptor(const crypto::PayloadCipher* cipher, const store::SharedStore& store)
       : keys_(cipher, StateReads(store)) {}
 
-  // Returns the plaintext of a flagged payload, or nullopt if its key is recorded as lost. Errors:
+  // Decrypts a payload. Returns nullopt if an operator has recorded its encryption key as lost. Errors:
   // encryption_key_missing.
   RequestResult<std::optional<Bytes>> plaintext(std::string_view tenant, BytesView stored) const;
-  // Like plaintext(), but if the key is recorded as lost, returns `stored` as a JSON string.
+  // Decrypts a payload. If an operator has recorded its encryption key as lost, returns the ciphertext as a
+  // JSON string. Errors: encryption_key_missing.
   RequestResult<Bytes> decrypt(std::string_view tenant, BytesView stored) const;
-  // Decrypts the flagged messages in place. They keep their flag, so call it only once. If this node lacks a
-  // message's key, removes that message and all later ones, and sets `key_error`.
+  // Decrypts the encrypted messages in place. They stay marked as `encrypted`, so call it only once. If this
+  // node lacks a message's key, removes that message and all later ones, and sets `key_error`.
   void decrypt(std::string_view tenant, Messages& messages) const;
 
  private:

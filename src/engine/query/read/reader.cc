@@ -85,16 +85,16 @@ bool Reader::retains(Pid pid, std::int64_t offset) const {
   return at && std::cmp_less_equal(at->log_start, offset);
 }
 
-// Reads the log from the offset `from`. Returns nullopt if that offset is below the partition's start. If the
-// start has moved during the read, `at` gets the new start and keeps its end. If the partition has been
-// deleted, `at` is emptied.
+// Reads a partition's log from the offset `from`. Returns nullopt if that offset is below the partition's
+// start. `at` is the caller's copy of the partition's offsets: if the start has moved during the read, it
+// gets the new start and keeps its end, and if the partition has been deleted, it is emptied.
 Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& at, std::uint64_t from,
                                                         const qlog::ReadLimits& limits) const {
   if (!at || from < at->log_start) return std::optional<qlog::ReadBatch>();
   auto batch = logs_.read(log_of(at->pid, at->queue_id), at->pid, from, limits);
 
-  // Records that were removed since `at` was read look like a gap or like damage. Only the partition's
-  // current start tells these cases apart.
+  // Records that retention has removed since the partition's offsets were copied look like a gap or like
+  // damage. Only the partition's current start offset tells removal from damage.
   const bool consecutive =
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
@@ -158,7 +158,8 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
   if (batch && *batch && !(*batch)->messages.empty())
     co_return visit_batch(tenant, range.from, **batch, visit);
 
-  // If the log should have the offset, its record is damaged or missing, and the scan continues after it.
+  // Nothing was read. Unless retention has removed the offset, its record is damaged or missing, and the scan
+  // continues after that record.
   const bool left_log = batch && !*batch;
   if (!left_log) {
     const auto damaged = logs_.locate(log_of(pid, at->queue_id), pid, range.from, 1);
@@ -186,7 +187,7 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
   co_return out;
 }
 
-// Visits the messages of `batch`, and counts the offsets that it lacks as unreadable. Payloads that were
+// Visits the messages of `batch`, and counts the offsets missing from it as unreadable. Payloads that were
 // compressed individually are decompressed one at a time, because together they may have any size.
 Reader::Scanned Reader::visit_batch(const std::string& tenant, std::uint64_t from,
                                     const qlog::ReadBatch& batch, Visit visit) const {
@@ -285,8 +286,8 @@ Messages Reader::whole_append(Pid pid, std::uint64_t queue_id, std::uint64_t off
   return out;
 }
 
-// Returns the first offset and the time of the append that contains `offset`. They come from the append's row
-// or, once the row is evicted, from the log's index.
+// Returns the first offset and the time of the append that contains `offset`. They come from the store in
+// memory or, once evicted from there, from the log's index.
 Result<std::optional<Reader::AppendStart>> Reader::append_at(Pid pid, std::uint64_t queue_id,
                                                              std::int64_t offset) const {
   if (const auto view = store_.read(); const auto row = store::append_at(view, pid, offset))

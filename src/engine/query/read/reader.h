@@ -50,8 +50,8 @@
 
 namespace queen::query {
 
-// Both functions append to `to`, and decompress payloads as needed. append_message() borrows the bytes of
-// `read`, whereas append_messages() makes `to` own the bytes of `batch`.
+// Both functions add messages read from the log to `to`, and decompress payloads as needed. append_message()
+// borrows the bytes of `read`, whereas append_messages() makes `to` own the bytes of `batch`.
 void append_message(Messages& to, const qlog::ReadMessage& read);
 void append_messages(Messages& to, qlog::ReadBatch batch);
 
@@ -67,7 +67,8 @@ auto in_loop(Task<T> task) {
 struct MessageLocation {
   std::int64_t timestamp = 0, offset = 0;
   Pid pid;
-  std::uint32_t in_append = 0;  // the message's index in its append; 0 if it was found in the lake
+  // The message's index within the append that wrote it; 0 if it was found in the lake.
+  std::uint32_t in_append = 0;
 };
 
 struct NewestQuery {
@@ -75,19 +76,20 @@ struct NewestQuery {
   std::vector<std::string> queues;
   std::optional<std::string> partition;
   TimeSpan times;
-  std::size_t count = 1;  // at least 1
-  // Returns the wanted offsets among `offsets`, in ascending order. Without a filter, all offsets are wanted.
-  // The filter is called on any thread, without the store lock.
+  std::size_t count = 1;  // how many of the newest messages to find; at least 1
+  // Restricts a search for the newest messages: returns the wanted offsets among `offsets`, in ascending
+  // order. If it is not set, all offsets are wanted. It is called on any thread, without the store lock.
   std::function<OffsetRanges(Pid pid, OffsetRange offsets)> filter = {};
 };
 
-// Thread-safe. Methods lock the store, and read the log on the calling thread without that lock. No thread
-// waits for the lake: a task is suspended instead, and continues through its Resume. Tasks borrow their
-// arguments, and fail with `internal` if the log cannot be read, or with an error of LakeReader.
+// Reads messages from the log, from compacted records and from the lake. Thread-safe. Methods lock the store,
+// and read the log on the calling thread without that lock. No thread waits for the lake: a task is suspended
+// instead, and continues on the thread that its Resume argument chooses. Tasks borrow their arguments, and
+// fail with `internal` if the log cannot be read, or with an error of LakeReader.
 class Reader {
  public:
-  // The arguments must outlive the reader. `cipher` is null on a node without a key. Without `history`, the
-  // reader never asks a lake.
+  // The arguments must outlive the reader. `cipher` is null on a node without an encryption key. If `history`
+  // is null, messages are never read from the lake.
   Reader(const store::SharedStore& store, qlog::QueueLogs& logs,
          const crypto::PayloadCipher* cipher = nullptr, const History* history = nullptr,
          const Bounds& bounds = kDefaultBounds)
@@ -97,8 +99,9 @@ class Reader {
   const Bounds& bounds() const { return bounds_; }
   const PayloadDecryptor& decryptor() const { return decryptor_; }
 
-  // These implement read(), fetch() and offsets() of broker::QueryService, which describes their results.
-  // fetch() does not read the lake. read() requires `resume.post` to be set.
+  // read() and fetch() return messages by offset, and offset_of() finds an offset by time;
+  // broker::QueryService describes the results. fetch() does not read the lake. read() does, and requires
+  // `resume.post` to be set.
   Task<RequestResult<FetchResults>> read(const std::string& tenant, std::span<const FetchEntry> entries,
                                          const FetchLimits& limits, const Resume& resume) const;
   RequestResult<FetchResults> fetch(const std::string& tenant, std::span<const FetchEntry> entries,
@@ -108,8 +111,8 @@ class Reader {
 
   struct Position {
     std::uint64_t offset = 0;
-    // Empty at the partition's end, and if the message at `offset` was not looked up or has just been
-    // removed.
+    // The timestamp of the message at `offset`. Empty at the partition's end, and if the message was not
+    // looked up or has just been removed.
     std::optional<std::int64_t> ts_us = {};
   };
   // Returns the first message from the offset `from` on that is not older than `time_us`.
@@ -117,27 +120,33 @@ class Reader {
                                                   const Resume& resume) const;
 
   struct ScanRange {
-    std::uint64_t from = 0, end = 0;    // offsets; `end` is exclusive and above `from`
-    std::uint64_t bytes_max = 8 << 20;  // of stored payloads; the last append may exceed it
+    std::uint64_t from = 0, end = 0;  // offsets; `end` is exclusive and above `from`
+    // Limits the stored payload bytes of one scan; the last append may exceed it.
+    std::uint64_t bytes_max = 8 << 20;
   };
   struct Scanned {
-    std::uint64_t next = 0;        // above `from`; the offsets before it are visited, removed or damaged
-    std::uint64_t unreadable = 0;  // how many of them are damaged
+    // Where the next scan starts, always above ScanRange::from. The offsets before it were visited, or are
+    // removed or damaged.
+    std::uint64_t next = 0;
+    std::uint64_t unreadable = 0;  // how many offsets the scan skipped because their records are damaged
   };
-  // Decompresses and decrypts a payload, which is valid during the visit. Errors: encryption_key_missing.
+  // Decompresses and decrypts the payload of the message that a scan is visiting. The result is valid during
+  // that visit. Errors: encryption_key_missing.
   using Payload = FunctionRef<RequestResult<BytesView>()>;
-  // Receives a message whose payload is still as it is stored; `payload` decodes it. Returns true to
-  // continue.
+  // Receives each message of a scan with its payload still as stored; calling `payload` decodes it. Returns
+  // true to continue the scan.
   using Visit = FunctionRef<bool(const Message& message, Payload payload)>;
-  // Makes one bounded read, and visits its messages in order.
+  // Makes one read of bounded size from the partition's log or lake, and calls `visit` for each message in
+  // order.
   Task<RequestResult<Scanned>> scan(Pid pid, ScanRange range, const Resume& resume, Visit visit) const;
 
-  // Returns the locations of the newest messages, newest first, and uses 32 bytes for each. It reads no
-  // payload from the log, and asks a lake only if the lake's messages could be among the newest.
+  // Returns the locations of the newest messages that match `query`, newest first, and uses 32 bytes for
+  // each. It reads no payload from the log, and reads a lake only if the lake's messages could be among the
+  // newest.
   Task<RequestResult<std::vector<MessageLocation>>> newest(const NewestQuery& query,
                                                            const Resume& resume) const;
-  // Returns the first retained message with `transaction_id`, or else the first in the lake. Errors: also
-  // timeout, once `is_late` returns true.
+  // Returns the location of the first retained message with `transaction_id`, or else of the first in the
+  // lake. Fails with `timeout` once `is_late` returns true.
   Task<RequestResult<std::optional<MessageLocation>>> find(Pid pid, std::string_view transaction_id,
                                                            FunctionRef<bool()> is_late,
                                                            const Resume& resume) const;
@@ -150,8 +159,9 @@ class Reader {
   // `bytes_max`. The first message may have any size.
   Messages range(Pid pid, std::uint64_t queue_id, std::uint64_t first, std::uint64_t last,
                  std::uint64_t bytes_max) const;
-  // Like range(), but returns the copies that a group's redriven messages hold, for when neither log nor lake
-  // has them. A copy has no trace id or producer, and the time of its failure as its timestamp.
+  // Returns the group's redriven messages `first`..`last`, up to about `bytes_max`, from the payload copies
+  // stored with them, for when neither the log nor the lake has them. A copy has no trace id or producer, and
+  // the time of its failure as its timestamp.
   Messages redriven_copies(Pid pid, std::string_view group, std::uint64_t first, std::uint64_t last,
                            std::uint64_t bytes_max) const;
   // Returns the id of the message at `offset`, or nullopt if it was removed, or is past retention and
@@ -168,18 +178,22 @@ class Reader {
   // Returns the first offset in [from, end) with a timestamp at or after `since_us`, or `end`.
   Result<std::int64_t> first_in_log(Pid pid, std::uint64_t queue_id, std::int64_t from, std::int64_t end,
                                     std::int64_t since_us) const;
-  // Returns whether the partition exists and `offset` is not below its start.
+  // Returns whether the partition exists and retention has not removed `offset` from its log.
   bool retains(Pid pid, std::int64_t offset) const;
 
  private:
   class NewestScan;
-  // A copy of a partition's offsets (see the diagram above). A variable of this type is usually called `at`.
+  // A copy of a partition's start and end offsets, taken from the store so that files can be read without its
+  // lock. A variable of this type is usually called `at`.
   struct Offsets {
     Pid pid;
     Uuid id;
     std::uint64_t queue_id = 0;
-    std::uint64_t first_readable = 0, log_start = 0, end = 0;  // `end` is exclusive
-    std::shared_ptr<const store::BaseRow> base = {};           // set by with_base() if the partition has one
+    // The first offset that can be read (from the lake or compacted records), the first in the log, and the
+    // offset after the last message.
+    std::uint64_t first_readable = 0, log_start = 0, end = 0;
+    // Describes the partition's compacted records, if it has any. Only with_base() sets it.
+    std::shared_ptr<const store::BaseRow> base = {};
   };
   struct AppendStart {
     std::int64_t base = 0, created_at = 0;
@@ -187,7 +201,8 @@ class Reader {
 
   static RequestError log_error(const Error& error) { return {ErrorCode::internal, error.what}; }
 
-  // Awaits a read of the lake, and then leaves the lake's thread through `resume`.
+  // Awaits a read of the lake, and then moves from the lake reader's thread to the thread that `resume`
+  // chooses.
   template <class T>
   static Task<RequestResult<T>> from_lake(Task<RequestResult<T>> call, const Resume& resume) {
     if (!resume.post) co_return RequestError{ErrorCode::lake_unavailable, "the read must wait for the lake"};

@@ -23,14 +23,17 @@ RequestError key_missing_error(std::string_view key_id);
 
 enum class KeyState : std::uint8_t {
   in_use,
-  retired,  // not recorded: nodes need not hold it, and a payload that still needs it is not delivered
-  lost,     // a payload that needs it is delivered as a JSON string of its stored bytes
+  // Nodes need not hold the encryption key, and a payload that still needs it is not delivered. Such a key
+  // has no record in the store.
+  retired,
+  lost,  // a payload that needs this encryption key is delivered as a JSON string of its ciphertext
 };
 
-// Thread-safe. It reads the store, so the caller must not hold the store lock.
+// Reads the replicated record of which encryption keys are in use. Thread-safe. The caller must not hold the
+// store lock.
 class EncryptionKeys {
  public:
-  // The cipher and the store must outlive this object. `cipher` is null on a node without a key.
+  // The cipher and the store must outlive this object. `cipher` is null on a node without an encryption key.
   EncryptionKeys(const crypto::PayloadCipher* cipher, const StateReads& state)
       : cipher_(cipher), state_(state) {}
 
@@ -40,18 +43,20 @@ class EncryptionKeys {
     std::string id;
     KeyState state;
   };
-  // Returns the keys that are in use or lost, ordered by id.
+  // Returns the encryption keys that are recorded as in use or lost, ordered by id.
   std::vector<Key> recorded() const;
   KeyState state_of(std::string_view key_id) const;
-  // Returns the error for the first key in use that this node lacks.
+  // Returns an error that names the first encryption key that is in use and that this node lacks, or nullopt
+  // if it has them all.
   std::optional<RequestError> missing() const;
 
-  // Returns true if this node may encrypt.
+  // Returns true if this node may encrypt payloads: its own key is recorded as in use, and it has every other
+  // key in use.
   bool active() const;
-  // Returns the command that records this node's key as in use. Requires a cipher.
+  // Returns the command that records this node's encryption key as in use. Requires a cipher.
   machine::FlagCommand record_own_key() const;
 
-  // Returns the command that sets the state of a key.
+  // Returns the command that records an encryption key as in use, retired or lost.
   static machine::FlagCommand set_state(std::string_view key_id, KeyState state);
 
  private:

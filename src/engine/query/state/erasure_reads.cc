@@ -104,9 +104,10 @@ std::uint64_t ErasureReads::index_in(std::string_view flag) const {
 std::vector<std::uint64_t> ErasureReads::nodes_behind(std::uint64_t index, InCluster in_cluster) const {
   std::vector<std::uint64_t> nodes;
   for (const replica::Member& member : members_or_this_node(store_, in_cluster)) {
-    // A node that was emptied, or has left and returned, has a new data directory, for which its old report
-    // does not count. The node updates the index flag before the directory flag. Reading the directory first
-    // therefore never pairs the new directory with the old index.
+    // Each node reports the log index through which it has removed erased data, and from which data
+    // directory. A node that was emptied, or has left and returned, has a new directory, for which its old
+    // report does not count. The node updates the index before the directory, so reading the directory first
+    // never pairs the new directory with the old index.
     const std::uint64_t node = member.id.value;
     const std::uint64_t reported_directory = index_in(purged_directory_flag(node));
     const bool directory_changed = reported_directory != 0 && reported_directory != member.directory_id;

@@ -13,14 +13,14 @@ namespace queen::query {
 
 struct KvNamespace {
   std::string name;
-  std::uint64_t keys = 0;  // includes expired keys that are not swept yet
+  std::uint64_t keys = 0;  // the keys in the namespace, including expired ones that are not deleted yet
 };
 struct KvListQuery {
   std::string ns, prefix;
-  std::string after;          // keys above it only; empty = from the start
-  std::uint32_t limit = 100;  // at least 1
+  std::string after;          // only keys above this one are listed; empty = from the start
+  std::uint32_t limit = 100;  // the most keys in a page; at least 1
   bool include_expired = false;
-  bool values = true;  // if false, values are omitted and not counted in `bytes`
+  bool values = true;  // if false, the listing has keys only, and values do not count towards its size
   std::function<bool(std::string_view key)> keep{};  // if set, only the keys that it accepts are listed
 };
 struct KvListed {
@@ -30,22 +30,24 @@ struct KvListed {
 };
 struct KvListPage {
   std::vector<KvListed> rows;  // in byte order of their keys
-  bool truncated = false;      // more keys follow
-  std::uint64_t bytes = 0;     // of the page's keys and values
+  bool truncated = false;      // more keys follow after this page
+  std::uint64_t bytes = 0;     // the total size of the page's keys and values
 };
 
-// Thread-safe. Methods scan the store (store_scan.h), so do not call them on a connection thread. A page is a
-// snapshot only if it is read within one step of the scan.
+// Lists KV namespaces and keys. Thread-safe. Methods scan the store (store_scan.h), so do not call them on a
+// thread that serves connections. The scan releases the store's lock between batches of rows, so a page that
+// spans batches is not a snapshot.
 class KvReads {
  public:
   explicit KvReads(const StateReads& state) : store_(state.rows()) {}
 
-  // Returns the namespaces in byte order. If `keep` is set, only the keys that it accepts count.
+  // Returns the tenant's KV namespaces in byte order, with their numbers of keys. If `keep` is set, only the
+  // keys that it accepts count.
   std::vector<KvNamespace> namespaces(
       const std::string& tenant,
       const std::function<bool(std::string_view ns, std::string_view key)>& keep = {}) const;
-  // Expiry is evaluated at `wall_us` or the last applied timestamp, whichever is later. A page also ends with
-  // the row that takes it to 4 MiB.
+  // Returns a page of KV entries, which ends at `query.limit` or with the entry that takes it to 4 MiB. Their
+  // expiry is evaluated at `wall_us` or the last applied timestamp, whichever is later.
   KvListPage list(const std::string& tenant, const KvListQuery& query, std::int64_t wall_us) const;
 
  private:

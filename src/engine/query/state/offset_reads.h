@@ -7,29 +7,34 @@
 
 namespace queen::query {
 
-// Thread-safe and cheap to construct. It reads memory only, and sees what this node has applied.
+// Reads the committed offsets and configs of Kafka groups. Thread-safe and cheap to construct. It reads
+// memory only, and sees what this node has applied.
 class OffsetReads {
  public:
   // Both arguments must outlive this object.
   OffsetReads(const StateReads& state, std::string_view tenant) : store_(state.rows()), tenant_(tenant) {}
 
   struct Committed {
-    std::int64_t offset = -1;  // the next to read; -1 = none
+    std::int64_t offset = -1;  // the next offset that the group reads; -1 if it has committed none
     std::string metadata{};
   };
   Committed committed(std::string_view group, std::string_view topic, std::int32_t partition) const;
-  // Returns nullopt if the group has neither a registration nor a cursor on the topic.
+  // Returns whether the group is a native, Kafka or share group, or nullopt if it has neither a registration
+  // nor a cursor on the topic.
   std::optional<store::GroupKind> kind(std::string_view group, std::string_view topic) const;
   struct DeliveryOptions {
-    std::int32_t lease_seconds = 1;   // leaseTime, and at least 1
-    std::int32_t max_deliveries = 0;  // 0 = off
+    std::int32_t lease_seconds = 1;  // the queue's option leaseTime, raised to at least 1
+    // The expired leases after which a message is dead-lettered; 0 = no limit.
+    std::int32_t max_deliveries = 0;
   };
   DeliveryOptions delivery_options(std::string_view topic) const;
-  // Returns the JSON text of a key in machine::kGroupConfigNamespace.
+  // Returns the stored config of a Kafka group as JSON text, from the KV row `key` in
+  // machine::kGroupConfigNamespace.
   std::optional<std::string> config(std::string_view key) const;
 
   struct Group {
-    store::GroupKind kind = store::GroupKind::share;  // `kafka` if it has offsets on any topic
+    // `kafka` if the group is a Kafka consumer group on any topic, and otherwise `share`.
+    store::GroupKind kind = store::GroupKind::share;
     std::vector<std::string> topics{};
   };
   using Groups = std::map<std::string, Group>;

@@ -86,7 +86,8 @@ const CursorStates& CursorReader::read(const store::View& view, Pid pid, const s
 
   for (CursorState& cursor : cursors_) {
     cursor.beyond_log = oldest < partition.log_start;
-    // As in Kafka, the lag of a group inside the base counts offsets, including those of removed records.
+    // As in Kafka, the lag of a group whose position is among the compacted records counts offsets, including
+    // those of records that compaction has removed.
     if (const auto base = cursor.committed + 1 < oldest ? store::kBases.get(view, pid) : std::nullopt) {
       cursor.committed = std::max(cursor.committed, base->start - 1);
       cursor.beyond_log = true;
@@ -123,8 +124,9 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
-// An implied cursor can lower the result, because its group has yet to read the messages. It cannot raise the
-// result, because its group has completed nothing.
+// Finds the committed offset of the slowest group. A group that has not read the partition yet (an implied
+// cursor) can lower the result, because it has yet to read the messages. It cannot raise the result, because
+// it has completed nothing.
 std::int64_t consumed_to(const CursorStates& cursors) {
   std::optional<std::int64_t> named;
   std::int64_t queue_mode = -1, implied = INT64_MAX;

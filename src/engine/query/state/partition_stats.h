@@ -47,20 +47,22 @@ struct CursorState {
   SharedBytes group;
   std::int64_t committed = -1;
   bool implied = false;  // the group is registered and has unread messages, but no cursor yet
-  std::optional<std::int64_t> lease_expires{};   // of a live lease
+  std::optional<std::int64_t> lease_expires{};   // when the lease ends; empty unless it is live
   std::int64_t leased_from = 0, leased_to = -1;  // the unsettled offsets of a lease, which may have expired
-  bool on_redriven = false;                      // the leased offsets are those of redriven messages
-  std::int64_t redriven = 0;                     // unsettled messages at or below `committed`
+  bool on_redriven = false;   // the lease covers dead letters that are being delivered again
+  std::int64_t redriven = 0;  // how many dead letters at or below `committed` await redelivery to the group
   std::uint64_t consumed = 0;
-  bool beyond_log = false;  // the group can read below log_start, in the lake or in the base
-  bool held = false;        // see CursorRow::held()
+  // The group can read below the log's start, from the lake or from compacted records.
+  bool beyond_log = false;
+  bool held = false;  // a message with no retries left stops the group here until an operator acts
 
   bool queue_mode() const;
   // Returns the next offset that the group will read, which may be beyond the partition's end.
   std::int64_t next(const store::Partition& row) const {
     return std::max(committed + 1, beyond_log ? 0 : row.log_start);
   }
-  // unread(), backlog() and processing() count messages. unread() and backlog() include the leased ones.
+  // unread() counts the messages after the cursor, backlog() adds the dead letters that await redelivery, and
+  // processing() counts the messages under a live lease. The first two include leased messages.
   std::int64_t unread(const store::Partition& row) const {
     return std::max<std::int64_t>(0, row.last_offset + 1 - next(row));
   }
@@ -74,8 +76,9 @@ struct CursorState {
 };
 using CursorStates = std::vector<CursorState>;
 
-// Reads the cursors of a queue's partitions. It adds implied cursors only for the groups that were registered
-// when the reader was constructed.
+// Reads the cursors of a queue's partitions. For a group that has no cursor in a partition, it adds an
+// implied one where the group will start, provided that the group was registered when the reader was
+// constructed.
 class CursorReader {
  public:
   struct Registered {
@@ -84,7 +87,8 @@ class CursorReader {
   };
 
   CursorReader(const store::View& view, const store::Queue& queue);
-  // The result is ordered by group, and valid until the next call. A lease is live if it ends after `now_us`.
+  // Returns the partition's cursors, ordered by group. The result is valid until the next call. A lease
+  // counts as live if it ends after `now_us`.
   const CursorStates& read(const store::View& view, Pid pid, const store::Partition& partition,
                            std::int64_t now_us);
   const std::vector<Registered>& registered() const { return registered_; }
@@ -94,16 +98,17 @@ class CursorReader {
   CursorStates cursors_;
 };
 
-// Returns null if the group has no cursor, or only an implied one.
+// Returns the group's stored cursor, or null if it has none. An implied cursor, which only estimates where a
+// group will start, is not returned.
 const CursorState* find_cursor(const CursorStates& cursors, std::string_view group);
-// Returns the last offset that the slowest named group has consumed. If no named group has a cursor, returns
-// that of queue mode, or -1 if queue mode has no cursor either.
+// Returns the last offset that the slowest named consumer group has consumed. If no named group has a cursor,
+// returns that of the default group (queue mode), or -1 if that has no cursor either.
 std::int64_t consumed_to(const CursorStates& cursors);
-// Returns the offset after consumed_to(), or the first retained offset if that is higher.
+// Returns the first retained offset that the slowest consumer group has not consumed.
 inline std::int64_t first_unconsumed(const store::Partition& row, const CursorStates& cursors) {
   return std::max(consumed_to(cursors) + 1, row.log_start);
 }
-// Returns the unconsumed offsets that are inside any live lease, coalesced.
+// Returns the unconsumed offsets that any group has under a live lease, as disjoint ascending ranges.
 OffsetRanges leased_ranges(const CursorStates& cursors);
 // Returns the deliveries and failures of the message at `offset`. A cursor records them only for its next
 // message and its last batch, so the result is zero for any other offset.
@@ -128,7 +133,8 @@ class QueueSegments {
 // may read for the whole queue instead.
 MessageStats message_stats(const store::Partition& row, const CursorStates& cursors);
 std::int64_t dead_letters_of(const store::View& view, Pid pid);
-// Returns zeros if the queue does not exist.
+// Returns the queue's counters, such as its pushed messages and retained bytes, or zeros if the queue does
+// not exist.
 store::QueueCounters counters_of(const store::View& view, std::string_view tenant, std::string_view queue);
 
 // Scans the partitions of a queue together with their cursors.
@@ -140,11 +146,13 @@ class CursorScan {
 
   using Visit = FunctionRef<bool(const store::View& view, Pid pid, const store::Partition& partition,
                                  const CursorStates& cursors)>;
-  // As RowScan::step().
+  // Visits the next batch of partitions under the store's lock. Returns false when none remain or `visit` has
+  // returned false.
   bool step(Visit visit);
-  // Runs all remaining steps.
+  // Visits all remaining partitions, releasing the store's lock between batches.
   void run(Visit visit);
-  // Returns the log_time_us() at which the current step began. It is valid during a visit.
+  // Returns the time (log_time_us()) at which the scan began its current batch of partitions. It is valid
+  // during a visit.
   std::int64_t now_us() const { return now_us_; }
 
  private:

@@ -8,8 +8,8 @@
 
 namespace queen::query {
 
-// Thread-safe. If an id is not cached, it scans the tenant's queues, unless no queue has been created since
-// it last scanned them.
+// Caches the names of queues by UUID. Thread-safe. If a UUID is not cached, it scans the tenant's queues,
+// unless no queue has been created since it last scanned them.
 class QueueNames {
  public:
   // Returns the name of the queue, which may have been deleted since, or an empty string if the id is
@@ -33,8 +33,10 @@ class QueueNames {
     return names != tenants_.end() && names->second.contains(id) ? names->second.at(id) : std::string();
   }
 
-  Mutex mutex_;                                   // taken before the store's lock
-  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;  // the store's next_id() before the cached scans
+  Mutex mutex_;  // taken before the store's lock
+  // The store's next_id() before the cache was filled. If it has changed, a queue may have been created
+  // since.
+  std::uint64_t next_id_ GUARDED_BY(mutex_) = 0;
   std::map<std::string, std::map<Uuid, std::string>, std::less<>> tenants_ GUARDED_BY(mutex_);
 };
 

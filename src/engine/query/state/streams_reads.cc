@@ -48,7 +48,8 @@ tl::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
     return out;
   }
 
-  // An encoded name ends with a two-byte terminator. Without it, the key is a prefix of all longer names.
+  // In a store key, a name ends with a two-byte terminator. Removing the terminator gives a prefix that
+  // matches every name starting with `key_prefix`.
   Bytes start = store::kStreamsState.key(query, pid, filter.key_prefix);
   start.resize(start.size() - 2);
   bool fits = true;
@@ -76,12 +77,13 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
       page.more = page.partitions.size() == filter.limit;
       if (page.more) return false;
       auto row = store::named_partition(view, pid);
-      if (!row) return true;  // its queue is being deleted
+      if (!row) return true;  // skip the partition, because its queue is being deleted
       page.partitions.push_back(
           {.pid = pid, .queue = std::move(row->queue), .name = std::move(row->partition), .updated_us = 0});
     }
 
-    // One recent row disqualifies its partition, whose remaining rows are then skipped.
+    // A partition is left out if any of its state rows was updated after `untouched_since_us`. Its remaining
+    // rows are then skipped.
     std::int64_t& newest = page.partitions.back().updated_us;
     newest = std::max(newest, stored.row().updated);
     if (filter.untouched_since_us && newest > *filter.untouched_since_us) {

@@ -5,7 +5,8 @@
 namespace queen::query {
 namespace {
 
-constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;  // of names, ids and errors
+// Limits the keys, ids and error texts in a page of timers.
+constexpr std::size_t kTimerPageBytesMax = 8ULL << 20;
 // A scan holds the store's lock for only this many rows, because a timer may have a payload of 1 MB.
 constexpr std::size_t kTimersPerStep = 64;
 

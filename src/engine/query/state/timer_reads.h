@@ -17,10 +17,11 @@ struct TimerView {
 };
 struct TimerPage {
   std::vector<TimerView> timers;  // in byte order of their keys, without payloads
-  bool truncated = false;         // more timers follow
+  bool truncated = false;         // more timers follow after this page
 };
 
-// Thread-safe. peek() and page() are bounded; count() scans all matching rows.
+// Reads pending timers. Thread-safe. peek() and page() do a bounded amount of work, whereas count() scans all
+// matching timers.
 class TimerReads {
  public:
   explicit TimerReads(const StateReads& state) : store_(state.rows()) {}

@@ -10,7 +10,8 @@ namespace queen::query {
 
 using machine::Topic;
 
-// Thread-safe and cheap to construct. It reads memory only, and sees what this node has applied.
+// Reads a tenant's Kafka topics and open transactions. Thread-safe and cheap to construct. It reads memory
+// only, and sees what this node has applied.
 class TopicReads {
  public:
   // Both arguments must outlive this object.
@@ -20,8 +21,8 @@ class TopicReads {
   std::optional<Topic> find(const Uuid& id) const;
   // Returns the internal offsets topic, followed by the tenant's topics in order of their names.
   std::vector<Topic> all() const;
-  // Returns each topic on which the group has limits of its own, paired with those limits. Visits every
-  // queue.
+  // Returns each topic on which the consumer group overrides the limits on rate or concurrency, paired with
+  // the group's limits. Visits every queue.
   std::vector<std::pair<std::string, store::GroupLimits>> group_limits(std::string_view group) const;
 
   // Returns the topics and partitions for which an open transaction has an offset of the group (KIP-447).

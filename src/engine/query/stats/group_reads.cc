@@ -49,7 +49,8 @@ void GroupReads::add_cursor(const store::View& view, Pid pid, const store::Parti
   cursor.lag_us = 0;
   const std::int64_t first = state.next(row);
   if (first <= row.last_offset) {
-    // Fall back on the partition's oldest message if the exact time cannot be found.
+    // The time of the group's next message defaults to that of the partition's oldest message, in case the
+    // exact time cannot be found.
     cursor.oldest_us = row.oldest_live_at.value_or(row.created_at);
     if (const auto append = store::append_at(view, pid, first))
       cursor.oldest_us = append->created_at;
@@ -58,7 +59,8 @@ void GroupReads::add_cursor(const store::View& view, Pid pid, const store::Parti
   }
 }
 
-// Computes the time lags, using the log index for evicted rows. The store lock must not be held.
+// Computes the age of the next unread message of each cursor in `batch`. Timestamps that are no longer in
+// memory are read from the log's index, so the store lock must not be held.
 void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
   for (const Cold& cold : batch.cold) {
     const auto timestamp = reader_.timestamp(cold.pid, queue_id, cold.offset);
@@ -96,7 +98,8 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
 }
 
 std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
-  std::map<std::string, std::map<std::string, GroupOnQueue>> found;  // by group, then queue
+  // The totals, by group name and then by queue name.
+  std::map<std::string, std::map<std::string, GroupOnQueue>> found;
   for (const std::string& queue : queue_names(tenant))
     each_cursor(tenant, queue, std::nullopt,
                 [&](const GroupCursor& cursor) { add(found[cursor.group][queue], cursor); });
@@ -141,8 +144,8 @@ std::vector<GroupCursor> GroupReads::lagging(const std::string& tenant, std::int
   return out;
 }
 
-// Returns the group's position without the names of queue and partition. Returns nullopt if the group has no
-// cursor, or one that was never advanced or set.
+// Returns the consumer group's next offset in the partition, leaving the names of queue and partition empty.
+// Returns nullopt if the group has no cursor, or one that was never advanced or set.
 std::optional<PositionResponse> GroupReads::position_at(const store::View& view, Pid pid,
                                                         const std::string& group) const {
   auto cursor = store::cursor_of(view, pid, group);

@@ -29,15 +29,15 @@ class GroupReads final : public Groups {
   std::vector<std::string> queues_of(const std::string& tenant, const std::string& group);
 
  private:
-  // A cursor whose oldest unconsumed message has had its append row evicted.
+  // A cursor whose next message's timestamp is no longer in memory, and must be read from the log's index.
   struct Cold {
-    std::size_t index = 0;  // into CursorBatch::cursors
+    std::size_t index = 0;  // the cursor's index in CursorBatch::cursors
     Pid pid;
     std::int64_t offset = 0;
   };
   struct CursorBatch {
-    // Only the first `count` are in use. The others remain from earlier batches, so that their strings are
-    // reused.
+    // The cursors of the current batch of partitions are the first `count` elements. The others remain from
+    // earlier batches, so that their strings are reused.
     std::vector<GroupCursor> cursors;
     std::size_t count = 0;
     std::vector<Cold> cold;

@@ -36,7 +36,8 @@ std::optional<Limit> LimitFinder::find(const store::View& view, Pid pid, const s
   const store::Group* group = view.find_group(queue.id, name);
   if (group == nullptr || group->commits_offsets()) return std::nullopt;
 
-  // Messages that are paused or delayed would not be delivered without the limit either.
+  // Report no limit for messages that are paused or delayed, because they would not be delivered without the
+  // limit either.
   if (queue.row->pauses.stops(name) || queue.row->pauses.stops(pid)) return std::nullopt;
   const store::CursorRow stored = view.cursor(pid, group->id).value_or(store::CursorRow{});
   if (stored.retry_at > now_us) return std::nullopt;
@@ -48,8 +49,8 @@ std::optional<Limit> LimitFinder::find(const store::View& view, Pid pid, const s
     known = of_groups_.emplace(name, limit_of_group(store::allowance_of(view, queue, name, now_us), now_us))
                 .first;
 
-  // The partition's rate is reported in preference to a limit of the group, because raising the group's limit
-  // would not help this partition.
+  // The partition's rate limit is reported in preference to a limit of the whole group, because raising the
+  // group's limit would not help this partition.
   if (is_in_full_use(store::partition_bucket(queue, name, stored), now_us)) return Limit::partition_rate;
   if (known->second == Limit::concurrency && cursor.lease_expires) return std::nullopt;
   return known->second;

@@ -5,12 +5,13 @@
 
 namespace queen::query {
 
-// Use one finder for one scan of one queue. A rate limit counts as reached until half of its burst is
-// available, because even a rate that is in full use has some tokens just before each delivery.
+// Finds the rate or concurrency limit that delays a group's messages. Use one finder for one scan of one
+// queue. A rate limit counts as reached until half of its burst is available, because even a rate that is in
+// full use has some tokens just before each delivery.
 class LimitFinder {
  public:
-  // Returns the limit that the backlog of `cursor` waits for. The limits of a whole group are checked once,
-  // at its first partition. Call it under the store lock.
+  // Returns the limit that delays delivery of the messages after `cursor`, if any. Limits that apply to a
+  // whole group are evaluated at its first partition and then cached. Call it under the store lock.
   std::optional<Limit> find(const store::View& view, Pid pid, const store::Partition& row,
                             const CursorState& cursor, std::int64_t now_us);
 
@@ -18,7 +19,7 @@ class LimitFinder {
   std::map<std::string, std::optional<Limit>, std::less<>> of_groups_;
 };
 
-// Returns nullopt if the queue has no maxSize.
+// Returns the backlog that counts against the queue's option maxSize, or nullopt if that option is not set.
 std::optional<BoundedSize> bounded_size(const store::View& view, std::string_view tenant,
                                         std::string_view queue);
 

@@ -124,8 +124,8 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
   const CursorStates& cursors = reader.read(view, *pid, out.row, out.now_us);
   out.stats = message_stats(out.row, cursors);
 
-  // A registered group without even an implied cursor has nothing to read, and is shown at the partition's
-  // end.
+  // A registered group that is not among `cursors` has nothing to read in the partition, and is shown at the
+  // partition's end.
   std::map<std::string_view, CursorState> groups;
   for (const CursorState& cursor : cursors) groups.emplace(cursor.group.view(), cursor);
   for (const auto& one : reader.registered())
@@ -151,14 +151,15 @@ RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clo
   each_row(reader.store(), store::kDlqByPos, store::kDlqByPos.prefix(out->pid),
            [&](const std::vector<Uuid>& ids) { out->stats.dead_letter += std::ssize(ids); });
 
-  // Read the head message of each group, now that the store's lock is released.
+  // Read the next message of each consumer group from the log, now that the store's lock is released.
   for (GroupReport& group : out->groups) {
     if (!group.head) continue;
     const auto offset = static_cast<std::uint64_t>(group.head->offset);
     Messages read = reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
     if (read.messages.empty()) read = reader.redriven_copies(out->pid, group.name, offset, offset, 1);
     if (read.messages.empty()) {
-      // The message is not damaged if retention has removed it since the rows were read.
+      // The message could not be read. That is not damage if retention has removed it since the cursors were
+      // read.
       const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);
       if (kept && group.state > DeliveryState::unreadable) group.state = DeliveryState::unreadable;
       continue;

@@ -19,34 +19,39 @@ BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, held, caught_up, leased, retry_de
                         throttled, no_consumer, ready)
 BOOST_DEFINE_ENUM_CLASS(PausedBy, queue, group, partition)
 
-// Times are microseconds of log time.
+// Where one consumer group stands in one partition, and why it is or is not getting messages. Times are
+// microseconds on the clock of the log's entries.
 struct GroupReport {
   // The first message that the group has not settled.
   struct Head {
     std::int64_t offset = 0;
     bool redriven = false;
-    // Empty if the message cannot be read.
+    // The message's id, transaction id and timestamp; empty if the message cannot be read.
     std::optional<Uuid> id{};
     std::optional<std::string> transaction_id{};
     std::optional<std::int64_t> created_at{};
   };
   struct Lease {
     store::LeaseId id;
-    std::int64_t first = 0, last = 0;  // unsettled offsets, both inclusive
+    std::int64_t first = 0, last = 0;  // the leased offsets that are not yet acknowledged, both inclusive
     std::int64_t acquired_at = 0, expires_at = 0;
     bool expired = false;
   };
 
   std::string name;
   DeliveryState state = DeliveryState::ready;
-  bool in_base = false;  // is_stuck_in_base() is true, which makes the state `unreadable`
+  // The group's next record has been compacted, so pops cannot read it, and the state is `unreadable`.
+  bool in_base = false;
   std::vector<PausedBy> paused_by;
-  std::optional<Limit> limit;                // set if the group is held or throttled
-  std::optional<std::int64_t> ready_at;      // the end of the lease or delay, or the turn under a rate limit
-  std::int64_t offset = 0;                   // the next to read
-  std::int64_t pending = 0, processing = 0;  // messages outside and inside the live lease
+  std::optional<Limit> limit;  // the limit that stops delivery, if the group is `held` or throttled
+  // When the group can next get a message: the end of its lease or of a delay, or the time that a rate limit
+  // allows.
+  std::optional<std::int64_t> ready_at;
+  std::int64_t offset = 0;  // the next offset that the group reads
+  // The group's unconsumed messages outside and inside its live lease.
+  std::int64_t pending = 0, processing = 0;
   std::optional<Head> head;
-  Attempts attempts;  // of the head
+  Attempts attempts;  // the deliveries and failures of the group's next message, `head`
   std::optional<Lease> lease;
 };
 
@@ -55,14 +60,16 @@ struct PartitionReport {
 
   Pid pid;
   store::Partition row;
-  std::int64_t first_readable = 0;  // see store::first_readable()
+  // The partition's lowest offset that can be read, from the log or the lake.
+  std::int64_t first_readable = 0;
   MessageStats stats;
-  std::vector<GroupReport> groups;  // that are registered or have a cursor, by name
-  bool truncated = false;           // there are more than kGroupsMax
+  std::vector<GroupReport> groups;  // the groups that are registered or have a cursor, sorted by name
+  bool truncated = false;           // some groups are left out, because there are more than kGroupsMax
   std::int64_t now_us = 0;
 };
 
-// See Resources::partition().
+// Reports where each consumer group stands in one partition, and why its next message is not being delivered.
+// Errors: not_found.
 RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clock,
                                                 const PartitionQuery& query);
 

@@ -28,7 +28,8 @@ QueueCounter::QueueCounter(const store::SharedStore& store, const Reader& reader
       registrations_.back().since_us = store::subscription_start_us(*group.row);
   });
 
-  // In a compacted queue, each sink is counted like a group that starts at the sink's committed time.
+  // In a compacted queue, also count each S3 sink's backlog: the messages from the time up to which it has
+  // committed.
   const auto view = store_.read();
   const store::Queue* counted = view->find_queue(tenant_, queue_);
   counts_.compacted = counted != nullptr && machine::cleaning_policy(view, *counted).compacts;
@@ -70,7 +71,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
 
   for (const CursorState& cursor : cursors) {
-    // An implied cursor is only an estimate. Its group is counted exactly by add_unread() below.
+    // An implied cursor only estimates where a group that has not read the partition will start. Such a group
+    // is counted exactly by add_unread() below.
     if (cursor.implied) continue;
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
@@ -102,7 +104,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   }
 }
 
-// Returns the group's flow, or null if the partition is paused and so belongs to no flow.
+// Returns the breakdown of the group's backlog by what it waits for, or null if the partition is paused and
+// so is left out of that breakdown.
 GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group, Pid pid,
                                  const store::Partition& row) {
   if (const auto& options = view.queue(row.queue)->row; options && options->pauses.stops(pid)) return nullptr;
@@ -110,7 +113,8 @@ GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group
   return found != counts_.flows.end() ? &found->second : &counts_.flows[std::string(group)];
 }
 
-// Adds the cursor's backlog to its group's flow, under what it waits for: a stall, a limit or consumers.
+// Adds the cursor's backlog to its group's totals, under what it waits for: a stalled message, a limit or
+// consumers.
 void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Partition& row,
                             const CursorState& cursor) {
   GroupFlow* flow = flow_of(view, cursor.group, pid, row);
@@ -122,8 +126,8 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   auto stall = find_stall(row, cursor, *stored, scan_.now_us());
   const auto limit =
       stall && !cursor.held ? std::nullopt : limits_.find(view, pid, row, cursor, scan_.now_us());
-  // The backlog is at least 1, because a held message blocks its partition even after retention has removed
-  // it.
+  // Count at least 1 message, because a failed message that waits for an operator blocks its partition even
+  // after retention has removed it.
   if (limit)
     add_backlog(view, flow->limited[*limit], pid, row, cursor.next(row),
                 std::max<std::int64_t>(cursor.backlog(row), 1));
@@ -136,7 +140,7 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));
 }
 
-// Adds the messages of a partition in which the group has no cursor.
+// Adds to `backlog` the messages that the group will read in a partition where it has no cursor yet.
 void QueueCounter::add_unread(const store::View& view, Backlog& backlog, const Registration& registration,
                               Pid pid, const store::Partition& row) {
   if (const std::int64_t first = store::first_readable(view, row); registration.since_us <= row.created_at)
@@ -156,11 +160,12 @@ void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pi
   backlog.messages += messages;
   ++backlog.partitions;
 
-  // The age of a backlog is that of its first unread message in the log. Messages in the lake or in a base,
-  // and redriven messages, do not count towards it.
+  // The age of a backlog is that of its first unread message in the log. Messages in the lake, compacted
+  // records and redriven messages do not count towards it.
   first = std::max(first, row.log_start);
   if (first > row.last_offset) return;
-  // Most partitions have no message that is older than the oldest so far, and need no lookup.
+  // Skip the lookup of a timestamp if the partition has no message older than the oldest found so far, which
+  // is true of most partitions.
   if (backlog.oldest_at && row.oldest_live_at >= backlog.oldest_at) return;
   if (first == row.log_start && row.oldest_live_at)
     keep_oldest(view, backlog, *row.oldest_live_at, pid);
@@ -181,8 +186,9 @@ void QueueCounter::keep_oldest(const store::View& view, Backlog& backlog, std::i
   backlog.oldest_partition = view.partition_name(pid);
 }
 
-// Completes a backlog from the log's index. If the index cannot be read, the partition is left out of the
-// backlog's age and no error is returned, because /health reports the damage.
+// Reads from the log's index the part of a backlog's size or age that was not known in memory. If the index
+// cannot be read, the partition is left out of the backlog's age and no error is returned, because /health
+// reports the damage.
 void QueueCounter::resolve(Deferred& deferred) {
   if (deferred.since_us) {
     deferred.first =

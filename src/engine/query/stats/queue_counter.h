@@ -12,7 +12,8 @@
 
 namespace queen::query {
 
-// Call it from one thread at a time, and without the store lock. Calls may block on the disk.
+// Counts the messages and backlogs of a queue, one batch of partitions at a time. Call it from one thread at
+// a time, and without the store lock. Calls may block on the disk.
 class QueueCounter {
  public:
   // The arguments that are passed by reference must outlive this object.
@@ -27,14 +28,18 @@ class QueueCounter {
   struct Registration {
     store::GroupId group;
     Backlog* backlog;
-    std::optional<std::int64_t> since_us;  // empty if the group reads every message
+    // The time from which the group reads messages; empty if it reads them all.
+    std::optional<std::int64_t> since_us;
   };
-  // A backlog whose start or age is known only to the log index, which is read outside the store lock.
+  // A partition's backlog whose first offset or age must be looked up in the log's index, which is done once
+  // the store lock is released.
   struct Deferred {
     Backlog* backlog;
     Pid pid;
     std::int64_t first = 0, end = 0;
-    std::optional<std::int64_t> since_us;  // if set, the backlog starts at this time and is not yet counted
+    // If set, the backlog consists of the messages from this time on, and their number is still to be looked
+    // up.
+    std::optional<std::int64_t> since_us;
   };
 
   void add_partition(const store::View& view, Pid pid, const store::Partition& row,

@@ -19,13 +19,15 @@ struct Busy {
   std::uint64_t queue_id = 0;
   std::int64_t first_unconsumed = 0, last_offset = 0;
 };
-// As a heap comparator, this puts the least busy partition at the front.
+// Returns whether the partition `a` has a larger backlog than `b`. As a heap comparator, it puts the smallest
+// backlog at the front.
 bool busier(const Busy& a, const Busy& b) {
   if (a.view.pending != b.view.pending) return a.view.pending > b.view.pending;
   return a.pid < b.pid;
 }
 
-// Replaces the least busy partition if the heap has `limit` of them.
+// Adds a partition to the heap of those with the largest backlogs. If the heap already has `limit` of them,
+// the smallest is replaced.
 void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
   if (heap.size() == limit) {
     std::pop_heap(heap.begin(), heap.end(), busier);
@@ -60,7 +62,8 @@ std::vector<QueueInfo> QueueReads::queues_of(const std::string& tenant) const {
   return out;
 }
 
-// Describes a partition. The caller sets the name, and only for the partitions that it returns.
+// Returns the message counts and timestamps of a partition. The name is left empty, so that the caller copies
+// it only for the partitions that it lists.
 PartitionView QueueReads::view_of(const store::View& view, Pid pid, const store::Partition& row,
                                   const CursorStates& cursors) const {
   PartitionView out{.name = {},
@@ -146,7 +149,7 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
       ++scanned;
       out.now_us = scan.now_us();
 
-      // The names are copied only if the partition enters the heap.
+      // The names of the queue and partition are copied only if the partition is among the busiest so far.
       const MessageStats stats = message_stats(row, cursors);
       Busy busy{.view = {.queue = {},
                          .name = {},
@@ -187,8 +190,8 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     out.time_us.max = std::max(out.time_us.max, age);
   };
 
-  // `cold` collects the first unconsumed offsets whose append rows are evicted. Their times are looked up in
-  // the log's index after each step, when the store's lock is released.
+  // `cold` collects the partitions whose first unconsumed message has no timestamp in memory. The timestamps
+  // are looked up in the log's index after each batch of partitions, when the store's lock is released.
   std::vector<std::pair<Pid, std::int64_t>> cold;
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;
@@ -262,15 +265,17 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   DepthView out;
   out.conflation = registration && registration->conflation;
 
-  // A partition whose start offset must be looked up by time in the log index, outside the store lock.
+  // A partition in which the group has no cursor, so that its starting offset must be looked up by time in
+  // the log's index, outside the store lock.
   struct Unread {
     Pid pid;
-    std::size_t at = 0;  // the index in `out.partitions`
+    std::size_t at = 0;  // the partition's index in `out.partitions`
     std::int64_t log_start = 0, end = 0;
   };
   std::vector<Unread> unread;
   LimitFinder limits;
-  std::vector<std::size_t> limited_at;  // the indexes in `out.partitions` of those that wait for a limit
+  // The indexes in `out.partitions` of the partitions that a limit delays.
+  std::vector<std::size_t> limited_at;
   CursorScan scan(store_, clock_, tenant, queue);
 
   const auto add_partition = [&](const store::View& view, Pid pid, const store::Partition& row,

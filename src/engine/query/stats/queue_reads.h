@@ -26,7 +26,7 @@ class QueueReads final : public Resources {
         messages_(reader, clock, search_thread),
         summaries_(store, logs, clock) {}
 
-  // Implements broker::AdminService::queues().
+  // Lists the tenant's queues, newest first, with the statistics that `detail` asks for.
   QueuesResponse queues(const std::string& tenant, QueueDetail detail);
 
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,

@@ -45,7 +45,7 @@ std::optional<Stall> find_stall(const store::Partition& partition, const CursorS
   if (cursor.lease_expires && held_us >= tolerated_lease_us(messages > cursor.processing(), left_us))
     return stall(StallCause::held_lease, 0);
 
-  // A single failure is a stall too if its retry is more than a minute away.
+  // A single failed delivery also counts as a stall if its retry is more than a minute away.
   const std::uint32_t failures_min = row.retry_at > now_us + kMinuteUs ? 1 : kStallAttemptsMin;
   if (attempts.failures >= failures_min) return stall(StallCause::failures, attempts.failures);
   return std::nullopt;

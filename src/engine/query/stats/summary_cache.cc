@@ -12,8 +12,8 @@
 namespace queen::query {
 
 struct SummaryCache::Queue {
-  // Rates are measured over at least this time. Over a shorter one, a single batch would show as a large
-  // rate.
+  // Message rates are measured over at least this time. Over a shorter one, a single batch of messages would
+  // show as a large rate.
   static constexpr std::int64_t kRateIntervalUsMin = 2 * kSecondUs;
 
   struct Totals {
@@ -21,8 +21,9 @@ struct SummaryCache::Queue {
   };
 
   std::string name;
-  std::int64_t created_at = 0;           // changes when the queue is deleted and created again
-  std::unique_ptr<QueueCounter> pass{};  // in progress
+  // The queue's creation time, which reveals that it was deleted and created again.
+  std::int64_t created_at = 0;
+  std::unique_ptr<QueueCounter> pass{};  // the scan of the queue's partitions that is in progress, if any
   std::optional<QueueCounts> counts{};
   std::int64_t counted_mono_us = 0;
   std::optional<Totals> rates_since{};
@@ -30,7 +31,7 @@ struct SummaryCache::Queue {
 
   bool overdue(std::int64_t now_us) const { return !counts || now_us - counted_mono_us > kAgeUsMax; }
 
-  // Queues are counted in descending order of priority. It is the age of the counts divided by the number of
+  // Returns how urgently the queue's cached message counts need renewing: their age divided by the number of
   // partitions, so that counting one large queue does not keep many small ones stale.
   double priority(std::int64_t now_us) const {
     if (overdue(now_us)) return std::numeric_limits<double>::infinity();
@@ -45,7 +46,8 @@ struct SummaryCache::Queue {
 
     if (!rates_since) rates_since = totals;
     if (now_us - rates_since->mono_us < kRateIntervalUsMin) return;
-    // A negative change counts as 0. `consumed` falls when a group or a partition is deleted.
+    // Converts the change of a message counter to a rate. A negative change counts as 0; the counter
+    // `consumed` falls when a group or a partition is deleted.
     const auto per_second = [&](std::int64_t change) {
       return static_cast<double>(std::max<std::int64_t>(change, 0)) * kSecondUs /
              static_cast<double>(now_us - rates_since->mono_us);
@@ -58,7 +60,8 @@ struct SummaryCache::Queue {
 
 struct SummaryCache::Tenant {
   std::string name;
-  std::int64_t read_mono_us = 0;  // guarded by SummaryCache::mutex_
+  // When the tenant's counts were last requested; guarded by SummaryCache::mutex_.
+  std::int64_t read_mono_us = 0;
   Mutex mutex;
   std::map<std::string, Queue> queues GUARDED_BY(mutex);
   std::int64_t credit_us GUARDED_BY(mutex) = kCallUsMax, credited_mono_us GUARDED_BY(mutex) = 0;
@@ -138,7 +141,8 @@ std::shared_ptr<SummaryCache::Tenant> SummaryCache::find_tenant(const std::strin
 }
 
 void SummaryCache::count(Tenant& tenant, std::vector<Queue*> queues) REQUIRES(tenant.mutex) {
-  // A tenant earns time for counting while it is not being counted, up to kCallUsMax.
+  // The time spent on counting a tenant's messages is budgeted. The budget grows between calls, up to
+  // kCallUsMax.
   const std::int64_t start_us = clock_.mono_us();
   const std::int64_t earned_us = (start_us - tenant.credited_mono_us) / kIdleUsPerCountingUs;
   const std::int64_t credit_us = std::min(kCallUsMax, tenant.credit_us + earned_us);
