@@ -5,11 +5,11 @@
 
 namespace queen::machine {
 
-// In ascending order.
+// The levels of memory usage up to which a command may add rows, from the strictest to the most permissive.
 enum class ChargedUpTo : std::uint8_t {
-  limit,      // up to the tenant's limit
-  reserve,    // up to one and a half times the limit, so that a tenant at its limit can still consume
-  unlimited,  // for a command that is needed to free memory, and may add a few rows to do so
+  limit,      // up to the tenant's memory quota
+  reserve,    // up to 1.5 times the tenant's memory quota, so that a tenant at its quota can still consume
+  unlimited,  // ignores the memory quota; for a command that frees memory, and may add a few rows to do so
 };
 
 }  // namespace queen::machine

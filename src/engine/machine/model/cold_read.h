@@ -18,20 +18,25 @@ namespace queen::machine {
 
 struct ColdRead {
   enum class Kind : std::uint8_t {
-    start,    // find the first message at or after since_us, to position a group
-    due,      // the same search, to find the first message that is still delayed
-    appends,  // load the appends' metadata
+    start,  // find the first message at or after `since_us`, where a consumer group starts
+    due,  // find the first message at or after `since_us`, which is the first whose delivery is still delayed
+    appends,  // load the offsets, time, size and transaction id hashes of the appends in the range
   };
   Kind kind = Kind::appends;
   Pid pid;
   std::uint64_t queue_id = 0;
-  std::int64_t from = 0, to = 0;  // inclusive offset range; to < rows_start
-  std::int64_t since_us = 0;      // start and due
-  // For `appends`: stop after this many frame bytes and omit hashes. 0 loads the whole range with hashes.
+  // The offsets to read, both inclusive. `to` is below rows_start, the first offset whose append is still
+  // described in memory.
+  std::int64_t from = 0, to = 0;
+  std::int64_t since_us = 0;  // the time to search for, if `kind` is `start` or `due`
+  // Limits a read of the kind `appends`: it stops after this many bytes of messages, and omits the hashes of
+  // transaction ids. 0 loads the whole range with the hashes.
   std::uint64_t bytes_max = 0;
-  static constexpr std::uint64_t kAllSizes = 1ULL << 62;  // as `bytes_max`: the whole range, without hashes
-  // A value of `since_us` for an `appends` read. The broker then also gives each of the ack's items a copy of
-  // its message, for a dead letter.
+  // A value of `bytes_max` that loads the sizes of all appends in the range, without the hashes of
+  // transaction ids.
+  static constexpr std::uint64_t kAllSizes = 1ULL << 62;
+  // A special value of `since_us` in a read of the kind `appends`. It asks the broker to also attach to each
+  // item of the ack a copy of its message, which is needed to create a dead letter.
   static constexpr std::int64_t kWithCopies = -1;
 
   bool wants_copies() const { return kind == Kind::appends && since_us == kWithCopies; }
@@ -40,27 +45,33 @@ struct ColdRead {
 BOOST_DESCRIBE_ENUM(ColdRead::Kind, start, due, appends)
 BOOST_DESCRIBE_STRUCT(ColdRead, (), (kind, pid, queue_id, from, to, since_us, bytes_max))
 
-// The result of a `start` or `due` read.
+// The result of a search of the log for the first message at or after a time (a ColdRead of the kind `start`
+// or `due`).
 struct ColdStart {
   ColdRead cold_read;
-  std::int64_t offset = 0;     // one past the searched range if every message is older
-  std::int64_t timestamp = 0;  // created_at of the message at `offset`, if any
+  // The offset of the message that the search by time found, or one past the searched range if every message
+  // is older.
+  std::int64_t offset = 0;
+  std::int64_t timestamp = 0;  // when the message at `offset` was pushed, if there is such a message
 
   bool operator==(const ColdStart&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(ColdStart, (), (cold_read, offset, timestamp))
 
 struct ColdAppend {
-  std::int64_t end = 0;  // last offset, inclusive
+  std::int64_t end = 0;  // the offset of the append's last message
   std::int64_t created_at = 0;
-  std::uint64_t raw_bytes = 0;  // uncompressed size of the frames
-  Bytes hashes;                 // see AppendIds; empty if omitted or the record is corrupt
+  std::uint64_t raw_bytes = 0;  // uncompressed size of the append's encoded messages
+  // The hashes of the append's transaction ids (see AppendIds). Empty if they were not requested or the log
+  // record is corrupt.
+  Bytes hashes;
 
   bool operator==(const ColdAppend&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(ColdAppend, (), (end, created_at, raw_bytes, hashes))
 
-// The results of one command's cold reads. Appends are immutable, so the results stay valid.
+// What was read from the log or the lake for one command, because the planner did not have it in memory.
+// Appends are immutable, so the results stay valid.
 struct ColdData {
   struct Key {
     Pid pid;
@@ -69,12 +80,13 @@ struct ColdData {
   };
   struct Range {
     Pid pid;
-    std::int64_t from = 0, to = 0;  // inclusive
+    std::int64_t from = 0, to = 0;  // offsets, both inclusive
     bool operator==(const Range&) const = default;
   };
   std::vector<ColdStart> starts;
   std::map<Key, ColdAppend> appends;
-  std::vector<Range> covered;  // ranges for which `appends` is complete
+  // The offset ranges that have been read, so that `appends` has all their appends.
+  std::vector<Range> covered;
 
   bool operator==(const ColdData&) const = default;
   bool empty() const { return starts.empty() && covered.empty(); }
@@ -94,8 +106,8 @@ struct ColdData {
         offset = std::max(offset, start.offset);
     return offset;
   }
-  // For an ack: records that a read with kWithCopies is done, so that the planner does not ask for it again
-  // even if an item got no copy.
+  // Records that the broker has served `read`, a request to attach message copies to an ack (kWithCopies), so
+  // that the planner does not repeat the request even if a message could not be copied.
   void set_copied(const ColdRead& read) { starts.push_back({.cold_read = read}); }
   bool copied(const ColdRead& read) const {
     return std::ranges::any_of(starts, [&read](const ColdStart& start) { return start.cold_read == read; });

@@ -8,14 +8,15 @@ namespace {
 struct CommandFormat {
   static constexpr wire::MsgpackType kStrings = wire::MsgpackType::bin;
 
-  // PushBatch::stored is not sent. It is a second copy of the batch's frames, which the planner can do
-  // without.
+  // Writes nil in place of PushBatch::stored, the batch's messages in the form that is written to the log.
+  // The forwarded command already has the messages, so the leader does not need this second copy.
   static void write(auto& out, const std::optional<StoredPayload>&) { out.nil(); }
   static void read(auto& in, std::optional<StoredPayload>&) { in.nil(); }
 
-  // The outcomes of forwarded pushes and acks are written to the log, with an item for each message. So their
-  // usual forms are written as a single integer: the offset of a queued message, and flags for an ack without
-  // an error. The structured bindings stop the build if either struct gains a field.
+  // The outcomes of forwarded pushes and acks are written to the log, with an item for each message. To save
+  // space, the usual item is written as a single integer: the offset of a queued message, or the flags of an
+  // ack without an error. The structured bindings stop the build if PushItemOutcome or AckItemOutcome gains a
+  // field.
   static void write(auto& out, const PushItemOutcome& item) {
     const auto& [status, offset, first_in_batch] = item;
     if (status != PushItemOutcome::Status::queued || first_in_batch) return out.fields(item);

@@ -6,14 +6,15 @@
 
 namespace queen::machine {
 
-// Appends the tenant, request id and body to `out`. The deadline and the origin are not encoded.
+// Appends the command's tenant, request id and body to `out`. Its deadline and origin are not encoded.
 void encode_command(Bytes& out, const Command& command);
-// A decoded command is safe to plan. Allocation is proportional to the input size. Errors: invalid.
+// Decodes and validates a command that another node has forwarded, so that the result is safe to execute.
+// Allocation is proportional to the input size. Errors: invalid.
 Result<Command> decode_command(BytesView bytes);
 
-// Appends the code, error and body to `out`.
+// Appends the error code, error text and body of a command's result to `out`.
 void encode_outcome(Bytes& out, const Outcome& outcome);
-// Allocation is proportional to the input size. Errors: invalid.
+// Decodes what encode_outcome() wrote. Allocation is proportional to the input size. Errors: invalid.
 Result<Outcome> decode_outcome(BytesView bytes);
 
 }  // namespace queen::machine

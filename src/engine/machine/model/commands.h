@@ -41,8 +41,8 @@ template <class Body>
 using OutcomeOf = typename Body::Outcome;
 using AllOutcomes = boost::mp11::mp_unique<boost::mp11::mp_transform<OutcomeOf, AllCommands>>;
 
-// Orders types by id, so that the index of an alternative is its id. mp_sort would add half a second to the
-// compilation of every file that includes this one.
+// Builds a std::variant of `Types` in which the index of each type is its id from `Ids`. Boost's mp_sort
+// would add half a second to the compilation of every file that includes this one.
 template <class Types, std::size_t... Ids>
 struct OrderById {
   static constexpr std::size_t kIds[] = {Ids...};
@@ -67,21 +67,26 @@ using OutcomeVariant = boost::mp11::mp_apply<OrderedOutcomes, AllOutcomes>::Vari
 struct Origin {
   std::uint64_t session = 0;  // random; chosen when the forwarding node starts
   std::uint64_t sequence = 0;
-  std::uint64_t term = 0;  // the only term in which the command may be planned
+  std::uint64_t term = 0;  // the only Raft term in which the leader may execute the forwarded command
 };
 
-// `tenant` is a UUID in its 36-character text form.
+// A request to change the replicated state, from which the leader's planner derives the effects of a log
+// entry. `tenant` is a UUID in its 36-character text form.
 struct Command {
   std::string tenant;
   Uuid request_id;
   OutOfLine<detail::CommandVariant> body;
-  // The caller's deadline on the monotonic clock; 0 = none. Limits queueing time. The planner ignores it.
+  // The caller's deadline on the monotonic clock; 0 = none. It limits how long the command may wait to be
+  // planned, and has no influence on its effects.
   std::int64_t deadline_mono_us = 0;
-  // Set if another node forwarded the command. If it has effects, its outcome is then recorded in the entry.
+  // Set if another node forwarded the command to this leader. If the command changes state, its outcome is
+  // then recorded in the log entry, where the forwarding node reads it.
   std::optional<Origin> origin = std::nullopt;
-  IdAnswers evicted_ids = {};  // answers to Outcome::id_lookups; never sent to another node
-  // If not 0, the command is based on what this node knows as the leader of that term. It is never forwarded,
-  // and fails with not_leader in any other term.
+  // The results of the deduplication lookups that an earlier attempt asked for in Outcome::id_lookups. Never
+  // sent to another node.
+  IdAnswers evicted_ids = {};
+  // If not 0, the command is based on what this node knows as the leader of this Raft term. The command is
+  // then never forwarded, and fails with not_leader in any other term.
   std::uint64_t leader_term = 0;
 
   // Returns whether the command adds data, and is therefore refused when the node is full; see CommandBody.
@@ -100,17 +105,19 @@ struct Outcome {
   ErrorCode code = ErrorCode::none;
   std::string error;
   OutOfLine<detail::OutcomeVariant> body;
-  bool recorded = false;                  // the entry contains this outcome; see Command::origin
-  std::vector<IdLookup> id_lookups = {};  // if not empty, nothing changed; look them up and resubmit
+  bool recorded = false;  // the log entry contains this outcome, for the node that forwarded the command
+  // Transaction ids that may be duplicates of messages no longer tracked in memory. If there are any, the
+  // command changed nothing; the caller must look them up on disk and submit it again.
+  std::vector<IdLookup> id_lookups = {};
 
   bool ok() const { return code == ErrorCode::none; }
 };
 
-// Estimates the bytes that a command adds to an entry, for batching and admission control.
+// Estimates the bytes that a command adds to a log entry, for batching and admission control.
 std::uint64_t estimated_bytes(const Command& command);
 // Returns the bytes of the KV keys and values in an outcome, which can far exceed the size of its command.
 std::uint64_t result_bytes(const Outcome& outcome);
-// Returns the bytes that an outcome counts against the response budget.
+// Returns the bytes that a command's outcome counts against the memory budget for responses.
 std::uint64_t result_charge(const Outcome& outcome);
 
 }  // namespace queen::machine

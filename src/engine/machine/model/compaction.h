@@ -9,12 +9,15 @@
 
 namespace queen::machine {
 
-// What a queue's options and topic configs ask of the cleaner.
+// The settings for compacting a Kafka topic, taken from its topic configs and its queue's options.
 struct CleaningPolicy {
-  bool compacts = false;  // if false, a pass only applies retention to an existing base
+  // If false, the log cleaner compacts nothing new, and only applies retention to the records that it
+  // compacted earlier.
+  bool compacts = false;
   std::int64_t lag_us_min = 0, lag_us_max = 0, tombstone_us = 0, segment_us = 0;
-  std::int64_t dirty_ppm_min = 0;                                              // min.cleanable.dirty.ratio
-  std::int64_t retention_us = 0, retention_messages = 0, retention_bytes = 0;  // 0 = off
+  std::int64_t dirty_ppm_min = 0;  // min.cleanable.dirty.ratio, in parts per million
+  // The retention limits by age, count and size; 0 = no limit.
+  std::int64_t retention_us = 0, retention_messages = 0, retention_bytes = 0;
 
   bool operator==(const CleaningPolicy&) const = default;
 };
@@ -23,15 +26,17 @@ BOOST_DESCRIBE_STRUCT(CleaningPolicy, (),
                        retention_us, retention_messages, retention_bytes))
 CleaningPolicy cleaning_policy(const store::View& view, const store::Queue& queue);
 
-// Returns whether the group can read the records of a base. `group` is null for a group that does not exist
-// yet, and that its first pop would create.
+// Returns whether the consumer group can read compacted records, which requires that it fetches by offset
+// instead of taking leases. `group` is null for a group that does not exist yet, and that its first pop would
+// create.
 inline bool reads_compacted(const store::Group* group) {
   const bool fetches = group != nullptr && group->commits_offsets();
   return form_allows(RecordForm::compacted, fetches ? RecordUse::fetch : RecordUse::lease);
 }
 
-// A record may leave the log for the base if it is below `end` and older than `before_us`. Sinks and groups
-// that take leases read only the log, and the last record stays so that consumers reach the end offset.
+// How far a partition may be compacted: a record qualifies if its offset is below `end` and it is older than
+// `before_us`. Sinks and groups that take leases cannot read compacted records, so they hold the limit back.
+// The last record is never compacted, so that consumers reach the end offset.
 struct CleaningLimit {
   std::int64_t end = 0, before_us = 0;
 };
@@ -43,13 +48,16 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
 struct GroupStart {
   std::int64_t offset = 0, since_us = 0;
 };
-// Returns whether a group that begins at `start` would have to read records of the partition's base.
+// Returns whether a group that begins at `start` would have to read records in the partition's compacted part
+// (its base).
 bool starts_in_base(const store::View& view, Pid pid, GroupStart start);
-// Fails with `conflict` if the group would have to read records of the partition's base, and cannot.
+// Fails with `conflict` if a group that begins at `start` would have to read compacted records, and cannot
+// because it takes leases.
 std::optional<RequestError> check_starts_in_log(const store::View& view, Pid pid, std::string_view group,
                                                 GroupStart start);
 
-// Returns the partitions of the queue that have records in a base. At most kTopicPartitionsMax are examined.
+// Returns each partition of the queue that has compacted records, with the row that describes them. At most
+// kTopicPartitionsMax partitions are examined.
 std::vector<std::pair<Pid, store::BaseRow>> bases_of(const store::View& view, const store::Queue& queue);
 
 }  // namespace queen::machine

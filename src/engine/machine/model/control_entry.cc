@@ -26,8 +26,9 @@ std::optional<Bytes> membership_in(BytesView entry) {
   return std::get<MembershipSet>(std::move(decoded->effects.front())).membership;
 }
 
-// In a marker, `pid_base` and `kv_version_base` say how many ids to use up, not where the allocators stand,
-// because a wrong base may be the reason why the entry is skipped.
+// Encodes the marker that replaces a log entry which is skipped instead of applied. In the marker, `pid_base`
+// and `kv_version_base` say how many partition ids and KV versions to use up, and not what the next ones are,
+// because a wrong value there may be the reason why the entry is skipped.
 Bytes encode_skip_marker(const Entry& skipped) {
   Entry marker{.now_us = skipped.now_us, .pid_base = 0, .kv_version_base = 1, .commands = {}, .effects = {}};
   for (const Effect& effect : skipped.effects) {

@@ -14,18 +14,19 @@
 
 namespace queen::machine {
 
-// Returns an encoded entry that changes nothing.
+// Returns an encoded log entry that changes nothing.
 Bytes encode_blank_entry();
-// Returns an encoded entry that stores `membership` and sets the cluster's data version.
+// Returns an encoded log entry that stores the Raft `membership` and sets the data version, the highest
+// format version that the cluster may write.
 Bytes encode_membership_entry(BytesView membership, std::uint32_t data_version);
-// Returns the membership of an encoded entry, or nullopt for any other or a malformed entry. Takes constant
-// time for an entry with commands.
+// Returns the Raft membership that an encoded log entry sets, or nullopt if it sets none or is malformed.
+// Takes constant time for an entry with commands.
 std::optional<Bytes> membership_in(BytesView entry);
 
-// Returns the encoded skip marker that replaces the entry `skipped`. The marker advances the clock and the id
-// allocators as `skipped` would have, and uses up one more KV version. If one node has applied `skipped` and
-// another its marker, their allocators therefore differ, and one of them stops at the next planned entry
-// instead of diverging silently.
+// Returns an encoded marker to apply in place of the log entry `skipped`. The marker advances the clock and
+// the id allocators as `skipped` would have, and uses up one more KV version. If one node has applied
+// `skipped` and another its marker, their allocators therefore differ, and one of them stops at the next
+// entry with commands instead of diverging silently.
 Bytes encode_skip_marker(const Entry& skipped);
 bool is_skip_marker(const Entry& entry);
 
@@ -33,10 +34,10 @@ struct SkippedEntry {
   EntryIndex index;
   std::uint64_t term = 0;
 };
-// Returns the applied skip markers, ascending.
+// Returns the log entries that were skipped instead of applied, in ascending order of index.
 std::vector<SkippedEntry> applied_skips(const store::View& view);
 
-// Returns the last applied membership, or nullopt if there is none.
+// Returns the last applied Raft membership, or nullopt if there is none.
 std::optional<Bytes> applied_membership(const store::View& view);
 
 struct TermStart {

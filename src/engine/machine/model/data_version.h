@@ -7,44 +7,57 @@
 
 namespace queen::machine {
 
-// This build opens directories, snapshots and backups from kDataVersionMin, which is that of release 0.1, to
-// kDataVersion. An entry carries the lowest version that has its effects, so entries of any version occur.
+// The data version numbers the formats that a cluster may write. This build opens directories, snapshots and
+// backups from kDataVersionMin, which is that of release 0.1, to kDataVersion. A log entry is marked with the
+// lowest version that can represent its effects, so an entry may have a version below kDataVersionMin.
 inline constexpr std::uint32_t kDataVersionMin = 12;
 inline constexpr std::uint32_t kDataVersion = 17;
 
-// Each constant below is the data version from which the features in its comment may be used.
+// Each constant below is the lowest data version (format version of the whole cluster) at which a feature may
+// be used.
 
-// DeleteRecords takes several steps and reads the sizes of evicted appends, and a redriven message keeps the
-// copy that its dead letter had.
+// From this data version on, Kafka's DeleteRecords may take several steps and reads from the log the sizes of
+// appends that are no longer in memory, and a redriven message keeps the payload copy that its dead letter
+// had.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
-// Version 2 of the erasure row, and the erasure of staged records and derived messages.
+// From this data version on, the row that records an erasure may have format 2, and an erasure also removes
+// the records of open Kafka transactions and the messages that the broker made from erased data.
 inline constexpr std::uint32_t kErasureRow2Version = 13;
-// Stored record batches, compaction, retention by size and count, and the index of record times.
+// The data version that adds Kafka batches stored as they arrived, compaction, retention by size and count,
+// and the index of record timestamps.
 inline constexpr std::uint32_t kKafkaStorageVersion = 14;
-// Limits on deliveries, on the backlog and on dead letters, priorities, and held partitions.
+// The data version that adds limits on deliveries, on the backlog and on dead letters, queue priorities, and
+// stopping a partition at a message that has no retries left.
 inline constexpr std::uint32_t kPacedDeliveryVersion = 15;
-// Access rules, and API keys with grants. An older node would ignore them, and allow too much.
+// The data version that adds access rules, and API keys with grants. An older node would ignore them, and
+// allow too much.
 inline constexpr std::uint32_t kAccessRulesVersion = 16;
-// The sink decodes values with a schema registry. An older node could neither redo nor read such a window.
+// From this data version on, the S3 sink may decode values with a schema registry. An older node could
+// neither read the resulting files nor redo an interrupted upload of them.
 inline constexpr std::uint32_t kSchemaDecodingVersion = 16;
-// The outcome of a pop says that a ready set is being built.
+// From this data version on, the index of a group's deliverable partitions may be built in steps, and the
+// outcome of a pop may say that it is still being built.
 inline constexpr std::uint32_t kSteppedIndexVersion = 16;
-// A forwarded KV command says whether the broker has made it.
+// From this data version on, a forwarded KV command says whether it comes from the broker itself or from a
+// client.
 inline constexpr std::uint32_t kKvWriterVersion = 17;
-// The planner requests the message copies that an ack's dead letters need. An older leader expects the broker
-// to send them with the ack.
+// From this data version on, the leader asks for a copy of a message when an ack turns it into a dead letter.
+// An older leader expects the copies to be sent with the ack.
 inline constexpr std::uint32_t kRequestedCopiesVersion = 17;
-// Different keys of a keyed topic always get different partitions. An older leader would write some keys to
-// the wrong partition.
+// From this data version on, different keys of a topic with one partition per key always get different
+// partitions. An older leader would write some keys to the wrong partition.
 inline constexpr std::uint32_t kDistinctKeyNamesVersion = 17;
-// Each sender has its own sequence numbers under a producer id.
+// From this data version on, the sequence numbers of a Kafka producer id are kept separately for each client
+// credential, so that one client cannot disturb another's.
 inline constexpr std::uint32_t kSenderSequencesVersion = 17;
-// An ephemeral partition that moves says which of its groups read every partition.
+// From this data version on, when a partition of an in-memory queue moves to another node, the transfer says
+// which of its consumer groups read every partition of the queue.
 inline constexpr std::uint32_t kGroupScopesVersion = 17;
-// Grants on labels. An older node would take a list of grants that includes one to allow nothing.
+// The data version that adds access grants on queue labels. An older node would allow nothing to a caller
+// whose grants include one.
 inline constexpr std::uint32_t kLabelGrantsVersion = 17;
 
-// Ends every error about data that is older than kDataVersionMin.
+// The advice that is appended to every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =
     "upgrade it with release 0.1 first: run that on every node, and stop it cleanly once /health shows "
     "clusterVersion 12";

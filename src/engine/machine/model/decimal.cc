@@ -30,7 +30,8 @@ class WideDecimal {
   int compare(const WideDecimal& other) { return mpd_qcmp(&value_, &other.value_, &status_); }
   bool magnitude_below_one() const { return mpd_isfinite(&value_) && mpd_adjexp(&value_) < 0; }
 
-  // Plain digits, or nullopt if the number needs more than a signed 128-bit mantissa or kScaleMax decimals.
+  // Returns the number without an exponent, or nullopt if it needs more than a signed 128-bit mantissa or
+  // kScaleMax decimals.
   std::optional<std::string> exact_text() {
     mpd_qreduce(&value_, &value_, &context_, &status_);
     INVARIANT((status_ & MPD_Malloc_error) == 0, "mpdecimal is out of memory");
@@ -57,14 +58,15 @@ class WideDecimal {
 
   mpd_context_t context_;
   std::uint32_t status_ = 0;
-  mpd_uint_t words_[MPD_MINALLOC_MAX];  // mpdecimal moves to the heap if it needs more
+  // Inline storage for the digits; mpdecimal uses the heap if it needs more.
+  mpd_uint_t words_[MPD_MINALLOC_MAX];
   mpd_t value_{MPD_STATIC | MPD_STATIC_DATA, 0, 0, 0, MPD_MINALLOC_MAX, words_};
 };
 
 }  // namespace
 
-// The result counts as exact if the double's shortest text fits an exact decimal. That is what parse() would
-// make of the text, so storing and parsing the result changes nothing.
+// Converts a double. The result is marked as exact if the double's shortest text fits an exact decimal.
+// parse() would treat that text the same way, so storing and parsing the result changes nothing.
 std::optional<Decimal> Decimal::from_double(double value) {
   if (!std::isfinite(value)) return std::nullopt;
   char buffer[32];
@@ -82,7 +84,8 @@ double Decimal::to_double() const {
 }
 
 std::optional<Decimal> Decimal::parse(std::string_view json) {
-  // mpdecimal accepts more than JSON does, and is_json() accepts other types and surrounding whitespace.
+  // Only a bare JSON number is valid. Both checks are needed: mpdecimal accepts more than JSON does, and
+  // is_json() accepts other types and surrounding whitespace.
   if (!is_json(json) || !(json.front() == '-' || is_digit(json.front())) || !is_digit(json.back()))
     return std::nullopt;
   WideDecimal number{std::string(json)};

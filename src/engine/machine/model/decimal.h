@@ -12,17 +12,19 @@ namespace queen::machine {
 // A finite number in canonical form: no trailing fractional zeros and no negative zero.
 class Decimal {
  public:
-  Decimal() = default;  // 0
+  Decimal() = default;
   // Returns nullopt if `json` is not a JSON number or overflows a double. Underflow yields 0.
   static std::optional<Decimal> parse(std::string_view json);
 
-  // The sum is exact if both operands are exact and it fits. Returns nullopt if it overflows a double.
+  // Returns a + b, without rounding if both are exact decimals (not doubles) and the sum fits one. Returns
+  // nullopt if the sum overflows a double.
   static std::optional<Decimal> sum(const Decimal& a, const Decimal& b);
-  // Compares exactly if both operands are exact, otherwise as doubles.
+  // Compares without rounding if both operands are exact decimals, and otherwise as doubles.
   static std::strong_ordering compare(const Decimal& a, const Decimal& b);
 
   bool exact() const { return exact_; }
-  // Returns JSON text: plain digits if exact, otherwise the shortest text that round-trips the double.
+  // Returns the number as JSON: plain digits for an exact decimal, and for a double the shortest text that
+  // round-trips.
   std::string text() const { return text_; }
 
  private:

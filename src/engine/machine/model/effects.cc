@@ -12,7 +12,8 @@
 
 namespace queen::machine {
 
-// The encoded fields of each effect. EffectFormat has the exceptions.
+// These lists give the fields that are encoded in a log entry for each kind of effect, in order. EffectFormat
+// overrides the layout of a few kinds.
 BOOST_DESCRIBE_STRUCT(Noop, (), ())
 BOOST_DESCRIBE_STRUCT(QueueUpsert, (), (tenant, queue, row))
 BOOST_DESCRIBE_STRUCT(QueueDelete, (), (tenant, queue))
@@ -67,7 +68,8 @@ constexpr std::size_t kBodyBytesMax = 256ULL << 20;
 constexpr std::size_t kFrameBytes = 4 + 8;
 constexpr std::size_t kEncodedCommandBytes = 16 + 4 + 4 + 2 + 2 + 4;
 constexpr std::size_t kEffectHeadBytes = 2 + 2 + 4;
-constexpr std::size_t kEffectBytesExpected = 256;  // most effects are smaller
+// A guess for reserving buffers; most encoded effects are smaller.
+constexpr std::size_t kEffectBytesExpected = 256;
 constexpr std::size_t kCommandCountAt = kFrameBytes + 2 + 4 + 8 + 8 + 8;
 constexpr std::uint16_t kOutcomeNone = 0, kOutcomeRecorded = 1;
 constexpr std::uint16_t kOutcomeRecordedVersion = 1;
@@ -80,7 +82,7 @@ concept StoreRow = requires { Row::kRowName; };
 
 struct EffectFormat {
   PayloadLength payload_length = PayloadLength::written;
-  std::uint16_t version = 0;  // of the effect that is read
+  std::uint16_t version = 0;  // the format version of the effect that is being decoded
 
   void layout(auto& io, wire::Is<Append> auto& append) const {
     io(append.pid, append.bucket, append.base_offset, append.count, append.created_at);
@@ -95,14 +97,15 @@ struct EffectFormat {
   template <class T>
     requires wire::Is<T, GarbageAdd> || wire::Is<T, DeleteChunk>
   static void layout(auto& io, T& effect) {
-    io.constant(std::uint8_t{0});  // the scope, which is always a queue
+    // A byte of the on-disk format that gives the scope of the deletion; always 0, for a queue.
+    io.constant(std::uint8_t{0});
     io.fields(effect);
   }
 
-  // A row is nested as the store encodes it.
+  // Writes a store row inside an effect, as a byte string in the store's own encoding.
   static void write(auto& out, const StoreRow auto& row) { out(store::encode_row(row)); }
-  // These three rows are encoded in place, without a temporary buffer, because every claim and ack has a
-  // cursor, and every Kafka batch has a sequence and a time range.
+  // Cursor, sequence and time range rows are encoded directly into the output, without a temporary buffer,
+  // because they are frequent: every pop and ack writes a cursor, and every Kafka batch the other two.
   static void write(auto& out, const store::CursorRow& row) { write_in_place(out, row); }
   static void write(auto& out, const store::SequenceRow& row) { write_in_place(out, row); }
   static void write(auto& out, const store::TimeRange& row) { write_in_place(out, row); }
@@ -119,7 +122,8 @@ struct EffectFormat {
     in.require(decoded.has_value());
     if (decoded) row = std::move(*decoded);
   }
-  // These rows have no length and no version byte.
+  // Inside an effect, KV, dead-letter and redriven rows are written as bare fields, without the length and
+  // version byte that other rows have.
   static void layout(auto& io, wire::Is<store::KvRow> auto& row) { io.fields(row); }
   static void layout(auto& io, wire::Is<store::DeadLetterRow> auto& row) {
     io(row.pid, row.group, row.offset);
@@ -141,14 +145,15 @@ template <class... Effects>
 constexpr auto kinds_of(std::type_identity<std::variant<Effects...>>) {
   return std::array{Effects::kKind...};
 }
-constexpr auto kKinds = kinds_of(std::type_identity<Effect::Variant>());  // by index in `Effect`
+// The id and versions of each effect type, by its index in the variant `Effect`.
+constexpr auto kKinds = kinds_of(std::type_identity<Effect::Variant>());
 static_assert(std::ranges::all_of(kKinds,
                                   [](const EffectKind& kind) {
                                     return std::ranges::count(kKinds, kind.id, &EffectKind::id) == 1;
                                   }),
               "two effects have the same id");
 
-// Returns the lowest version of its kind that can represent the effect.
+// Returns the lowest format version of the effect's type that can represent its values.
 std::uint16_t version_of(const Effect& effect) {
   if (const auto* append = std::get_if<Append>(&effect)) return AppendIds{append->hashes}.is_batch() ? 2 : 1;
   if (const auto* cursor = std::get_if<CursorSet>(&effect)) return cursor->row.version();
@@ -174,7 +179,8 @@ Error unsupported_entry(std::string_view what) {
   return {Errc::invalid, fmt::format("entry: {} is not supported by this build", what)};
 }
 
-// Returns the lowest data version that includes every effect and outcome of the entry.
+// Returns the lowest data version (format version of the cluster) that can represent every effect and outcome
+// of the log entry.
 std::uint32_t lowest_data_version(const Entry& entry) {
   std::uint32_t version = 1;
   for (const Effect& effect : entry.effects) version = std::max(version, data_version_of(effect));
@@ -210,8 +216,8 @@ void write_effect(EntryWriter& out, const auto& effect, std::uint16_t version) {
   store_le(bytes.data() + body_at - 4, static_cast<std::uint32_t>(bytes.size() - body_at));
 }
 
-// Like write_effect(), for Append and CursorSet, which are written for every message. Inlining everything
-// makes writing a field one store instead of two calls.
+// Encodes an effect with all calls inlined, so that writing a field is one store instead of two calls. Used
+// for Append and CursorSet, which are written for every message.
 [[gnu::flatten]] void write_inlined(EntryWriter& out, const auto& effect, std::uint16_t version) {
   write_effect(out, effect, version);
 }
@@ -232,7 +238,7 @@ void append_body(Bytes& bytes, const Entry& entry, PayloadLength length) {
   for (const Effect& effect : entry.effects) write_effect(out, effect);
 }
 
-// Verifies the length and checksum, and returns the body.
+// Verifies the length and checksum of an encoded log entry, and returns its body.
 Result<BytesView> body_of(BytesView bytes) {
   ByteReader reader(bytes);
   const auto length = reader.le<std::uint32_t>();
@@ -274,7 +280,7 @@ Status read_command(EntryReader& in, std::uint32_t data_version, Commands comman
 struct EffectBytes {
   std::uint16_t kind = 0, version = 0;
   BytesView body;
-  std::size_t index = 0;  // of its type in `Effect`
+  std::size_t index = 0;  // the index of the effect's type in the variant `Effect`
 };
 
 Result<EffectBytes> read_effect_bytes(EntryReader& in, std::uint32_t data_version) {
@@ -302,8 +308,9 @@ bool decode_effect(const EffectBytes& bytes, const std::shared_ptr<const void>& 
   return in.done() && version_of(effect) == bytes.version;
 }
 
-// Reads everything before the effects into `entry`, and passes each effect to `decode`, which returns false
-// if it is malformed. Fails like decode_entry().
+// Decodes a log entry's header and commands into `entry`, and passes each encoded effect to `decode`, which
+// returns false if the effect is malformed. Errors: corrupt, invalid (a format that this build does not
+// support).
 Status read_entry(BytesView bytes, Commands commands, Entry& entry, const auto& decode) {
   const auto body = body_of(bytes);
   if (!body) return body.error();
@@ -344,7 +351,8 @@ std::uint16_t kind_of(const Effect& effect) {
 }
 
 std::uint32_t data_version_of(const Effect& effect) {
-  // A lease on an empty batch needs this data version, although CursorSet has no separate version for it.
+  // The data version that first allowed a lease that covers no messages. The format version of the CursorSet
+  // effect does not reflect this, so it is checked separately.
   constexpr std::uint32_t kEmptyLeaseDataVersion = 6;
   const auto* cursor = std::get_if<CursorSet>(&effect);
   const bool empty_lease = cursor != nullptr && cursor->row.batch_end == cursor->row.committed;
@@ -391,7 +399,8 @@ Result<Entry> decode_entry(BytesView bytes) {
   const auto copy = std::make_shared<const Bytes>(bytes);
   const std::shared_ptr<const void> owner = copy;
   Entry entry;
-  // Does not reserve from the untrusted count: an effect is far larger in memory than its smallest encoding.
+  // `entry.effects` is not reserved from the count in the input, which is untrusted: an effect is far larger
+  // in memory than its smallest encoding.
   const Status status = read_entry(*copy, Commands::kept, entry, [&](const EffectBytes& effect) {
     return decode_effect(effect, owner, entry.effects.emplace_back());
   });

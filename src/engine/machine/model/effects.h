@@ -26,8 +26,9 @@
 namespace queen::machine {
 
 struct EffectKind {
-  std::uint16_t id = 0;  // never changes and is never reused
-  // For each version of the effect from 1, the data version that added it; 0 if there is no such version.
+  std::uint16_t id = 0;  // identifies the type of effect on disk; never changes and is never reused
+  // Element i is the data version (format version of the cluster) that introduced version i + 1 of the
+  // effect's encoding; 0 if there is no such encoding.
   std::array<std::uint32_t, 8> added_in = {};
 };
 
@@ -35,7 +36,7 @@ inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 
 // The payload of one append, in the form written to the log.
 struct StoredPayload {
-  SharedBytes bytes;  // message frames, their zstd form, or a stored batch
+  SharedBytes bytes;  // the encoded messages, possibly compressed with zstd, or a Kafka batch as it arrived
   bool compressed = false;
   bool settled = false;         // compression was already attempted; `bytes` is final
   std::uint32_t raw_bytes = 0;  // size before compression
@@ -60,7 +61,8 @@ struct GroupUpsert {
   std::string tenant, queue, group;
   store::GroupRow row;
 };
-// Removes a group's registration. CursorDelete removes its cursors.
+// The effect that removes a consumer group's registration on a queue. Its cursors are removed by CursorDelete
+// effects.
 struct GroupDelete {
   static constexpr EffectKind kKind{4, {2}};
   std::string tenant, queue, group;
@@ -76,7 +78,7 @@ struct PartitionCreate {
 struct PartitionDelete {
   static constexpr EffectKind kKind{6, {2}};
   Pid pid;
-  std::uint64_t queue_id = 0;  // not encoded
+  std::uint64_t queue_id = 0;  // identifies the queue's log; not encoded in the entry
 };
 struct Append {
   static constexpr EffectKind kKind{7, {1, 14}};
@@ -85,10 +87,12 @@ struct Append {
   std::uint64_t base_offset = 0;
   std::uint32_t count = 0;
   std::int64_t created_at = 0;
-  SharedBytes hashes;                    // see AppendIds
-  std::uint32_t payload_bytes = 0;       // uncompressed size; encoded in place of the payload
-  std::optional<StoredPayload> payload;  // not encoded; absent after decoding
-  std::uint64_t queue_id = 0;            // not encoded; selects the queue log; 0 = look it up
+  SharedBytes hashes;  // the hashes of the messages' transaction ids (see AppendIds)
+  // The payload's uncompressed size, which the entry has in place of the payload.
+  std::uint32_t payload_bytes = 0;
+  std::optional<StoredPayload> payload;  // the messages; not encoded in the entry, so absent after decoding
+  // Identifies the queue's log, or is 0 if it must be looked up. Not encoded in the entry.
+  std::uint64_t queue_id = 0;
 };
 
 struct CursorSet {
@@ -97,14 +101,14 @@ struct CursorSet {
   SharedBytes group;
   store::CursorRow row;
   std::uint32_t failed_delta = 0;
-  std::uint64_t queue_id = 0;  // not encoded
+  std::uint64_t queue_id = 0;  // identifies the queue's log; not encoded in the entry
 };
 // Removes a cursor and its lease. The group restarts in the partition according to its subscription.
 struct CursorDelete {
   static constexpr EffectKind kKind{9, {2}};
   Pid pid;
   std::string group;
-  std::uint64_t queue_id = 0;  // not encoded
+  std::uint64_t queue_id = 0;  // identifies the queue's log; not encoded in the entry
 };
 struct DlqInsert {
   static constexpr EffectKind kKind{10, {1, 10}};
@@ -117,41 +121,46 @@ struct DlqDelete {
   std::string tenant, queue;
   Uuid dlq_id;
 };
-// Sets a redrive, or deletes it if `row` is empty.
+// Stores the state of a redrive (a job that delivers dead letters again), or deletes it if `row` is empty.
 struct RedriveSet {
   static constexpr EffectKind kKind{40, {11}};
   store::RedriveKey key;
   std::optional<store::RedriveRow> row;
 };
-// Marks a message for another delivery to one group, and keeps it until then. The same command must also
-// count it in the group's cursor. Ignored if the partition does not exist.
+// Marks a dead-lettered message for another delivery to one group, and keeps the message until then. The same
+// command must also update the count of such messages in the group's cursor. Ignored if the partition does
+// not exist.
 struct RedrivenInsert {
   static constexpr EffectKind kKind{41, {11, kExactRemovalVersion}};
   Pid pid;
   std::string group;
   std::int64_t offset = 0;
   store::RedrivenRow row;
-  std::uint64_t queue_id = 0;  // not encoded
+  std::uint64_t queue_id = 0;  // identifies the queue's log; not encoded in the entry
 };
 struct RedrivenDelete {
   static constexpr EffectKind kKind{42, {11}};
   Pid pid;
   std::string group;
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
-  std::uint64_t queue_id = 0;        // not encoded
+  std::uint64_t queue_id = 0;        // identifies the queue's log; not encoded in the entry
 };
-// Advances the first retained offset of a partition's payloads (log_start), transaction id hashes
-// (txns_start) and append rows (rows_start). Lower values and missing partitions are ignored.
+// Advances the offsets from which a partition keeps its payloads (log_start), the hashes of its transaction
+// ids (txns_start) and the in-memory rows that describe its appends (rows_start). Values below the current
+// ones, and missing partitions, are ignored.
 struct PartitionStartSet {
   static constexpr EffectKind kKind{12, {0, 2}};
   Pid pid;
-  std::int64_t log_start = 0;   // at most last_offset + 1
-  std::int64_t txns_start = 0;  // at most log_start and rows_start
+  std::int64_t log_start = 0;  // the new first retained offset; at most the partition's last offset + 1
+  // The first offset whose transaction id is remembered; at most log_start and rows_start.
+  std::int64_t txns_start = 0;
   std::int64_t rows_start = 0;
-  std::uint64_t retained_bytes = 0;            // subtracted from the retained-bytes counters
+  // The size of the removed messages, which is subtracted from the counters of retained bytes.
+  std::uint64_t retained_bytes = 0;
   std::optional<std::int64_t> oldest_live_at;  // timestamp of the first retained append
-  std::uint32_t dead_letters_max = 0;          // limit on dead letters deleted below log_start
-  std::uint64_t queue_id = 0;                  // not encoded
+  // The most dead letters to delete among those of messages below log_start.
+  std::uint32_t dead_letters_max = 0;
+  std::uint64_t queue_id = 0;  // identifies the queue's log; not encoded in the entry
 };
 struct KvPut {
   static constexpr EffectKind kKind{13, {1}};
@@ -162,19 +171,20 @@ struct KvDelete {
   static constexpr EffectKind kKind{14, {1}};
   std::string tenant, ns, key;
 };
-// Detaches partitions from their queue. Removes their names, and marks
-// their other rows as garbage.
+// Detaches deleted partitions from their queue: removes their names, and marks their other rows as garbage,
+// which DeleteChunk effects remove later.
 struct GarbageAdd {
   static constexpr EffectKind kKind{27, {2}};
   Uuid queue_uuid;
   std::int64_t deleted_at = 0;
   std::vector<Pid> pids;
 };
-// Removes up to `limit` rows of garbage partitions, in this order: cursors and leases, dead-letter positions,
-// redriven messages, append rows, streams state, and the garbage row, which records the progress.
+// Removes up to `limit` rows that deleted partitions have left, in this order: cursors and leases,
+// dead-letter positions, redriven messages, append rows, streams state, and last the garbage row, which
+// records the progress of the deletion.
 struct DeleteChunk {
   static constexpr EffectKind kKind{28, {2}};
-  std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
+  std::uint32_t limit = 0;  // the most rows to remove; 1..kDeleteChunkRowsMax
   std::vector<Pid> pids;
 };
 inline constexpr std::uint32_t kDeleteChunkRowsMax = 1'000;
@@ -196,7 +206,8 @@ struct TraceDelete {
   static constexpr EffectKind kKind{43, {12}};
   store::TraceKey key;
 };
-// Sets an erasure, or deletes it if `row` is empty.
+// Stores the record of an erasure (the removal of a partition's data from every copy), or deletes the record
+// if `row` is empty.
 struct ErasureSet {
   static constexpr EffectKind kKind{44, {12, 13}};
   store::ErasureKey key;
@@ -220,7 +231,8 @@ struct TimerBackoff {
   std::string last_error;
   std::int64_t updated_at = 0;
 };
-// Changing the config hash deletes all state of the query.
+// Creates or updates a stream-processing query. If the hash of its configuration changes, all state of the
+// query is deleted.
 struct StreamsQueryUpsert {
   static constexpr EffectKind kKind{18, {4}};
   std::string tenant;
@@ -240,7 +252,7 @@ struct StreamsStateDelete {
   Pid pid;
   std::string key;
 };
-// Sets a flag, or unsets it if `value` is empty.
+// Sets a flag (a named value in the replicated state), or removes it if `value` is empty.
 struct FlagSet {
   static constexpr EffectKind kKind{23, {4}};
   std::string name;
@@ -262,19 +274,20 @@ struct EphemeralConfigDelete {
   static constexpr EffectKind kKind{26, {4}};
   std::string tenant, queue;
 };
-// Stores the cluster's membership, which is opaque here, and the highest data version that later entries may
-// use. It is the only kind of effect that an entry without commands may have (control_entry.h).
+// Stores the Raft membership, as opaque bytes, and the highest data version that later log entries may use.
+// It is the only kind of effect that an entry without commands may have (control_entry.h).
 struct MembershipSet {
   static constexpr EffectKind kKind{29, {7}};
   Bytes membership;
   std::uint32_t data_version = 0;
 };
-// The last stage of a tenant's purge, after its partitions. Removes up to `limit` of the rows that no other
-// effect can remove: trace events, then streams queries. A node also drops the tenant's metrics history.
+// The last stage of deleting a tenant, after its partitions are gone. Removes up to `limit` of the rows that
+// no other effect can remove: trace events, then streams queries. A node also drops the tenant's metrics
+// history.
 struct TenantPurge {
   static constexpr EffectKind kKind{32, {8}};
   std::string tenant;
-  std::uint32_t limit = 0;  // 1..kDeleteChunkRowsMax
+  std::uint32_t limit = 0;  // the most rows to remove; 1..kDeleteChunkRowsMax
 };
 
 // Sets the row that declares a queue as a Kafka topic. Ignored if the queue does not exist. QueueDelete
@@ -307,30 +320,36 @@ struct StagedInsert {
   store::StagedRow row;
 };
 
-// Replaces the base of a compacted partition, or deletes it if `row` is empty. Ignored if the partition does
-// not exist.
+// Replaces the row that describes a partition's compacted records (its base), or deletes it if `row` is
+// empty. Ignored if the partition does not exist.
 struct BaseSet {
   static constexpr EffectKind kKind{54, {kKafkaStorageVersion}};
   Pid pid;
   std::optional<store::BaseRow> row;
-  bool allocates = false;  // the effect takes `row->pass.pid` from the allocator
+  // If set, the effect allocates a partition id, `row->pass.pid`, under which the log cleaner writes its new
+  // blocks.
+  bool allocates = false;
 };
 
-// Writes a block of a compacted partition's base to the log of the partition `pid`, as a record of one
-// message. It changes no row.
+// Writes a block of compacted records to the log of the partition `pid`, as a log record with one message. It
+// changes no row of the store.
 struct BlockAppend {
   static constexpr EffectKind kKind{55, {kKafkaStorageVersion}};
-  static constexpr std::string_view kTransactionId = "block";  // of that message
-  Pid chain;                                                   // the record's pid
-  std::uint64_t offset = 0;                                    // the record's, and the last one in the block
+  // The transaction id of the message that holds a block of compacted records.
+  static constexpr std::string_view kTransactionId = "block";
+  // The partition id under which the block is stored in the log, which is not that of the compacted
+  // partition.
+  Pid chain;
+  // The offset under which the block is stored in the log, which is that of the last record in the block.
+  std::uint64_t offset = 0;
   Pid pid;
-  SharedBytes payload = {};  // this and the following are not encoded
+  SharedBytes payload = {};  // the block; this member and the following ones are not encoded in the entry
   bool compressed = false;
   std::uint64_t queue_id = 0;
 };
 
-// Sets a range of the time index, and deletes the ranges that begin within it. Ignored if the partition does
-// not exist.
+// Stores a range of offsets in the partition's index of Kafka record timestamps, and deletes the stored
+// ranges that begin within it. Ignored if the partition does not exist.
 struct TimeRangeSet {
   static constexpr EffectKind kKind{56, {kKafkaStorageVersion}};
   Pid pid;
@@ -345,7 +364,8 @@ struct CountsAdd {
   std::uint32_t dropped = 0, removed_dead_letters = 0;
 };
 
-// Sets the timestamp of a group's rate limit (store/typed/pacing.h), or deletes it.
+// Sets the state of the token bucket that limits a group's delivery rate (store/typed/pacing.h), or deletes
+// it if `empty_at` is not set.
 struct GroupRateSet {
   static constexpr EffectKind kKind{58, {kPacedDeliveryVersion}};
   store::GroupKey key;
@@ -365,7 +385,7 @@ using EffectVariant =
 
 using Effect = OutOfLine<detail::EffectVariant>;
 
-// Returns the pid that the effect takes from the allocator, if it takes one.
+// Returns the new partition id that the effect allocates, if it allocates one.
 inline std::optional<Pid> allocated_pid(const Effect& effect) {
   if (const auto* create = std::get_if<PartitionCreate>(&effect)) return create->pid;
   const auto* base = std::get_if<BaseSet>(&effect);
@@ -373,29 +393,30 @@ inline std::optional<Pid> allocated_pid(const Effect& effect) {
   return std::nullopt;
 }
 
-// Returns the id of the effect's kind.
+// Returns the number that identifies the effect's type on disk.
 std::uint16_t kind_of(const Effect& effect);
-// Returns the lowest data version that includes the effect.
+// Returns the lowest data version (format version of the cluster) that can represent the effect.
 std::uint32_t data_version_of(const Effect& effect);
-// Returns what the effects add to an encoded entry. Overwrites `scratch`.
+// Returns the number of bytes that the effects add to an encoded log entry. Overwrites `scratch`.
 std::size_t encoded_bytes(std::span<const Effect> effects, Bytes& scratch);
 
 // The outcome of a forwarded command. The forwarding node reads it when it applies the entry.
 struct RecordedOutcome {
-  std::uint64_t session = 0, sequence = 0;  // see Origin
-  Bytes outcome;                            // from encode_outcome()
+  std::uint64_t session = 0, sequence = 0;  // identify the forwarded request; copied from its Origin
+  Bytes outcome;                            // the command's result, from encode_outcome()
 
-  std::size_t bytes() const { return sizeof session + sizeof sequence + outcome.size(); }  // when encoded
+  std::size_t bytes() const { return sizeof session + sizeof sequence + outcome.size(); }  // the encoded size
 };
 
 struct EntryCommand {
   Uuid request_id;
   std::uint32_t first_effect = 0;
-  std::uint32_t effect_count = 0;  // at least 1
+  std::uint32_t effect_count = 0;  // how many of the entry's effects belong to this command; at least 1
   std::optional<RecordedOutcome> recorded = std::nullopt;
 };
 
-// One replicated log entry. An entry without commands is a control entry (control_entry.h).
+// One replicated log entry. An entry without commands is a control entry, such as a change of membership
+// (control_entry.h).
 struct Entry {
   std::int64_t now_us = 0;
   std::uint64_t pid_base = 0;
@@ -406,12 +427,12 @@ struct Entry {
 
 // Encodes the entry without message payloads, which the log stores separately.
 Bytes encode_entry(const Entry& entry);
-// Errors: corrupt for malformed input; invalid for a format, effect kind or version that this build does not
-// support, in which case the node must stop. Allocation is proportional to the input size.
-// The SharedBytes of all effects are slices of one copy of `bytes`.
+// Decodes a log entry. Allocation is proportional to the input size, and the SharedBytes of all effects are
+// slices of one copy of `bytes`. Errors: corrupt (malformed input), invalid (a format, effect kind or version
+// that this build does not support, in which case the node must stop).
 Result<Entry> decode_entry(BytesView bytes);
-// For recovery, appends_of() decodes only the position of each append and block. It fails like
-// decode_entry().
+// The partition and first offset of an append or a compacted block in a log entry. Recovery needs no more, so
+// appends_of() decodes only these. It has the errors of decode_entry().
 struct AppendRef {
   Pid pid;
   std::uint64_t base_offset = 0;
@@ -419,12 +440,13 @@ struct AppendRef {
 Result<std::vector<AppendRef>> appends_of(BytesView bytes);
 // Returns whether an encoded entry states that it has commands. Takes constant time and verifies nothing.
 bool declares_commands(BytesView entry);
-// Checks command spans, request ids, partition ids, KV versions and each effect's fields. The decoder checks
-// the format and data versions. Errors: corrupt.
+// Checks that a log entry is consistent: each effect belongs to exactly one command, request ids are unique,
+// new partition ids and KV versions are consecutive, and each effect's fields are valid. Errors: corrupt.
 Status validate_entry(const Entry& entry);
-// The part of validate_entry() that concerns one effect.
+// Returns whether the effect's fields are valid, for example that names are not empty. It does not consult
+// the store.
 bool is_well_formed(const Effect& effect);
-// Returns the xxh3_64 of the encoding, excluding payloads and their lengths, as 16 hex digits.
+// Returns the xxh3_64 of the entry's encoding, excluding payloads and their lengths, as 16 hex digits.
 std::string entry_digest(const Entry& entry);
 
 }  // namespace queen::machine

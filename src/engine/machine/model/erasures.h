@@ -5,27 +5,29 @@
 
 namespace queen::machine {
 
-// A flag with the highest ErasureRow::index, as an i64 row. Every node purges its files through that entry.
+// Names the replicated value (an i64) with the log index of the latest erasure. Every node must remove erased
+// data from its files up to that entry.
 inline constexpr std::string_view kErasedThroughFlag = "erased_through";
 
-// A tenant's sink rewrites this KV row whenever it has repeated the erasures in its bucket.
+// The key of a KV row that a tenant's S3 sink rewrites whenever it has reapplied the erasures recorded in its
+// bucket, which a state restored from a backup may lack.
 inline constexpr std::string_view kErasureSyncKey = "erasures";
-// A flag with the log time of the last restore, as an i64 row. Release 0.2 set it only if the backup had a
-// row under kErasureSyncKey.
+// Names the replicated value (an i64) with the time of the last restore from a backup. Release 0.2 set it
+// only if the backup had a KV row under kErasureSyncKey.
 inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 
-// A derived message is one that the broker makes from stored data: a timer, a dead letter or a staged record.
-// Whenever a node starts, its data may come from a disk snapshot, and may have been erased since that was
-// taken. So until the sink has repeated such erasures, the planner notes in a KV row which messages it
-// derives from data that is older than the node's start. All times are log times in µs.
+// Records which messages of a partition the broker has made (derived) from stored data: a timer, a dead
+// letter or a record of an open transaction. A node may have started from a disk snapshot that has data which
+// was erased later. So until the sink has reapplied such erasures, the planner notes in a KV row the messages
+// that it derives from data older than the node's start. All times are log times in µs.
 struct DerivedMessages {
-  // The partition's messages in (`after`, `through`] include some that are derived from data as old as
-  // `oldest`. Each of them is derived from data no newer than `newest`.
+  // Some of the partition's messages with a timestamp in (`after`, `through`] were made from stored data,
+  // such as timers or dead letters, that dates from between `oldest` and `newest`.
   struct Run {
     std::int64_t after = 0, oldest = 0, newest = 0, through = 0;
   };
   static constexpr std::size_t kRunsMax = 8;
-  std::vector<Run> runs;  // in the order of the log
+  std::vector<Run> runs;  // the spans of time that have derived messages, oldest first
 };
 BOOST_DESCRIBE_STRUCT(DerivedMessages::Run, (), (after, oldest, newest, through))
 BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (runs))
@@ -36,8 +38,8 @@ inline Uuid erasure_hash(std::string_view partition) {
   return {xxh3_128(partition).canonical};
 }
 
-// Returns the last erasure of the partition's name. Its row is kept at least as long as a partition has that
-// name.
+// Returns the latest erasure of a partition with this name, if any. The record of an erasure is kept at least
+// as long as a partition has that name.
 inline std::optional<store::ErasureRow> find_erasure(const store::View& view, std::string_view tenant,
                                                      std::string_view queue, std::string_view partition) {
   const Uuid hash = erasure_hash(partition);

@@ -28,8 +28,8 @@ inline bool lease_live(const store::CursorRow& cursor, std::int64_t now_us) {
   return cursor.worker && cursor.lease_expires && *cursor.lease_expires > now_us;
 }
 
-// Returns how often leases on the messages from `head` on have expired, or nullopt if none has. A lease that
-// `row` still holds is taken to have expired, and is counted.
+// Returns how often leases on the messages from the offset `head` on have expired, or nullopt if none has. If
+// the cursor `row` still has a lease, that lease is assumed to have expired, and is counted.
 inline std::optional<store::LeaseExpiries> expiries_from(const store::CursorRow& row, std::int64_t head) {
   std::optional<store::LeaseExpiries> known = row.expiries;
   if (known && (head < known->first || head > known->last)) known.reset();

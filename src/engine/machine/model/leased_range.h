@@ -33,9 +33,10 @@ struct LeasedRange {
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
 };
 
-// Release 0.2 left the cursor before the removed messages when it claimed later ones. This function moves
-// such a cursor to the start of its lease, which may have expired. The gap may have been the only reason why
-// the acks of earlier leases failed, so their expiries no longer count against the message.
+// Repairs a cursor written by release 0.2, which could lease messages while leaving the cursor before earlier
+// ones that retention had removed. Moves such a cursor to the start of its lease, which may have expired. The
+// gap may have been the only reason why the acks of earlier leases failed, so their expiries no longer count
+// against the message.
 inline void move_to_lease(store::CursorRow& row) {
   if (!row.batch_end || !row.attempt_offset || row.on_redriven()) return;
   const std::int64_t first = *row.attempt_offset;
@@ -46,20 +47,22 @@ inline void move_to_lease(store::CursorRow& row) {
   row.expiries.reset();
 }
 
-// Returns the delivered messages, including those that a partial ack has settled, which may be acknowledged
-// again. `head` is a head cursor with a lease.
+// Returns the offsets that were delivered under a lease, including those that a partial ack has settled,
+// which may be acknowledged again. `head` must have a lease, and have been converted with to_head_cursor().
 inline LeasedRange delivered_range(const store::CursorRow& head) {
   const std::int64_t last = *head.batch_end;
   return {.first = head.lease_conflated ? last : head.batch_start.value_or(head.committed + 1), .last = last};
 }
 
-// Returns whether `delivered` has the hash of each message of delivered_range(), in order.
+// Returns whether the cursor stores the transaction id hash of each leased message, in order, so that an ack
+// need not look the hashes up.
 inline bool has_own_hashes(const store::CursorRow& row) {
   return !row.delivered.empty();
 }
 
-// Returns the messages whose records the lease of a stored cursor keeps in the log. A conflated lease stores
-// the hash of its message, but still pins the record, which a dead letter may need.
+// Returns the offsets whose log records must not be deleted because of the cursor's lease. A conflated lease,
+// which delivers only the newest message, stores that message's hash but still needs its record for a
+// possible dead letter.
 inline std::optional<LeasedRange> pinned_range(store::CursorRow row, std::int64_t now_us) {
   if (!detail::lease_live(row, now_us) || row.on_redriven()) return std::nullopt;
   if (has_own_hashes(row) && !row.lease_conflated) return std::nullopt;

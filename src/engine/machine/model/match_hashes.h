@@ -12,13 +12,14 @@
 
 namespace queen::machine {
 
-// Sets `offsets[i]` to the message whose transaction id has the hash `hash_of(i)`, or to nullopt. The k-th
-// occurrence of a hash is its k-th message, and surplus occurrences refer to the last one.
-// `each_message(visit)` calls `visit(offset, hash, ...)` in offset order until that returns false.
+// Sets `offsets[i]` to the offset of the message whose transaction id has the hash `hash_of(i)`, or to
+// nullopt. If a hash is asked for several times, the k-th request gets the k-th message with that hash, and
+// surplus requests get the last one. `each_message(visit)` must call `visit(offset, hash, ...)` in offset
+// order until that returns false.
 template <class Offset>
 void match_hashes(std::span<std::optional<Offset>> offsets, const auto& hash_of, const auto& each_message) {
   struct Wanted {
-    std::vector<std::size_t> positions;  // in `offsets`, ascending
+    std::vector<std::size_t> positions;  // the indexes in `offsets` that ask for this hash, ascending
     std::size_t next = 0;
   };
   std::unordered_map<Hash128, Wanted, TableHash> wanted;

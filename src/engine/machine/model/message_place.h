@@ -10,19 +10,19 @@
 namespace queen::machine {
 
 enum class Place : std::uint8_t {
-  log,  // it is retained
-  // It has been removed, but its record stays in the log as long as its transaction id is remembered. A dead
-  // letter that is made now can still keep the record.
+  log,  // the message is retained in the log
+  // Retention has removed the message, but its record stays in the log as long as its transaction id is
+  // remembered. A dead letter that is made now can still refer to the record.
   pinned_in_log,
-  // The queue is read beyond retention. Only the lake knows whether the table's retention has expired the
-  // message, so the planner never deletes a copy of it.
+  // The message has left the log, and the queue has readBeyondRetention. Only the lake knows whether it has
+  // expired the message too, so a stored copy of the message must not be deleted.
   maybe_in_lake,
   gone,
 };
 
-// `offset` is in 0..last_offset. Whatever this returns, an existing dead letter or redriven message without a
-// copy keeps its own record in the log. A lease keeps its records too, but a new dead letter cannot rely on
-// that.
+// Returns where the message at `offset`, which must be in 0..last_offset, is stored. Whatever the result, an
+// existing dead letter or redriven message that has no copy of the payload keeps its record in the log. A
+// lease keeps its records too, but a new dead letter cannot rely on that.
 inline Place place_of(const store::Queue& queue, const store::Partition& partition, std::int64_t offset) {
   if (offset >= partition.log_start) return Place::log;
   if (offset >= partition.txns_start) return Place::pinned_in_log;

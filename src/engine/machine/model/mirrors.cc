@@ -20,7 +20,8 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
   std::set<std::string> sinks;
   for (const std::string& name : {std::string(kMirrorAllPrefix), mirror_prefix(queue)}) {
     const Bytes prefix = store::kKv.prefix(tenant, kSinkNamespace) + name;
-    // The newest registrations win, so that retired sinks do not displace the running one.
+    // Only a bounded number of sinks is returned. The most recently registered are kept, so that retired
+    // sinks do not displace the running one.
     std::map<std::uint64_t, std::string> by_version;
     std::size_t rows = 0;
     store::kKv.each(view, prefix, [&](const store::Stored<store::KvKey, store::KvRow>& entry) {
@@ -53,7 +54,7 @@ std::set<std::string> sinks_with_lake(const store::View& view, std::string_view 
         next->key.substr(kDocuments.size(), next->key.find(':', kDocuments.size()) - kDocuments.size());
     if (store::kKv.contains(view, {tenant, kSinkNamespace, sink_document_key(sink, queue, "committed")}))
       sinks.insert(sink);
-    from = prefix + sink + ";";  // ';' follows ':', so this skips the sink's other keys
+    from = prefix + sink + ";";  // ';' follows ':' in ASCII, so this skips the other keys `s3:<sink>:...`
   }
   return sinks;
 }

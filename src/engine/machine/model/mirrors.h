@@ -9,32 +9,35 @@
 
 namespace queen::machine {
 
-// Returns the names of the sinks that have registered for the queue, at most 16.
+// Returns the names of the S3 sinks that have registered to copy the queue to a lake, at most 16.
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 
-// Returns a row of the sinks' namespace, which may have expired.
+// Returns the KV row `key` from the namespace in which S3 sinks keep their state. The row may have expired.
 std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key);
 
-// Returns the row of the sink's commit pointer for the queue, which may have expired.
+// Returns the sink's commit pointer for the queue: the KV row that says how far the queue has been committed
+// to the lake. The row may have expired.
 std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
                                            std::string_view queue, std::string_view sink);
 
-// Returns the time, in µs, before which the sink has committed all messages of the queue. Returns nullopt if
-// its commit pointer is absent, expired or invalid.
+// Returns the time, in µs, before which the sink has committed all messages of the queue to the lake. Returns
+// nullopt if the KV row with that time (the commit pointer) is absent, expired or invalid.
 std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::string_view tenant,
                                                std::string_view queue, std::string_view sink,
                                                std::int64_t now_us);
 
-// Returns the time, in µs, at which the sink began the queue with `latest`, or nullopt if it did not.
+// Returns the time, in µs, from which the sink copies the queue's messages if it was started at `latest`,
+// skipping older ones. Otherwise returns nullopt.
 std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
                                              std::string_view queue, std::string_view sink);
 
-// Returns whether the lake may have rows with keys from an earlier queue of the same name, which has been
-// deleted.
+// Returns whether the queue's lake may have rows with Kafka record keys that came from a deleted queue of the
+// same name.
 bool lake_has_earlier_keys(const store::View& view, std::string_view tenant, std::string_view queue);
 
-// Returns the sinks that mirror the queue or have a commit pointer for it. The latter include retired sinks.
+// Returns the sinks that may have written the queue to a lake: those registered for it, and those that have
+// committed any of it, even if they are retired.
 std::set<std::string> sinks_with_lake(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 

@@ -9,10 +9,12 @@
 
 namespace queen::machine {
 
-// out_of_line.cc must instantiate it for each `Alternatives`, which is a std::variant.
+// A std::variant, given as `Alternatives`, whose copy and move operations and destructor are compiled only
+// once, to save build time. out_of_line.cc must instantiate it for each variant.
 template <class Alternatives>
 struct OutOfLine : Alternatives {
-  using Variant = Alternatives;  // for std::variant_size and Boost.Mp11, which do not accept a derived class
+  // The base class, for std::variant_size and Boost.Mp11, which reject a derived class.
+  using Variant = Alternatives;
   using Alternatives::Alternatives;
 
   OutOfLine();

@@ -26,14 +26,15 @@ struct ProducerId {
             static_cast<std::int64_t>(random >> (64 - kRandomBits))};
   }
   constexpr bool is_secret() const { return value >= kSecretBit; }
-  // Returns a time at or after the id was issued. For a secret id it is the end of the latest day that
-  // matches the id's day modulo 16.
+  // Returns an upper bound of the time at which the producer id was issued. A secret (random) id encodes only
+  // its day of issue modulo 16, so its bound is the end of the latest such day.
   constexpr std::int64_t issued_by_us(std::int64_t now_us) const {
     if (!is_secret()) return value;
     const std::int64_t days_ago = (day_of(now_us) + kDays - (value >> kRandomBits) % kDays) % kDays;
     return (now_us / kDayUs - days_ago + 1) * kDayUs;
   }
-  // Returns a time at or before its issue, if that was less than 16 days ago.
+  // Returns a lower bound of the time at which the producer id was issued, provided that was less than 16
+  // days ago.
   constexpr std::int64_t issued_from_us(std::int64_t now_us) const {
     return is_secret() ? issued_by_us(now_us) - kDayUs : value;
   }

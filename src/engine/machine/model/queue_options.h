@@ -16,26 +16,30 @@ namespace queen::machine {
 struct QueueOption {
   using Row = store::QueueRow;
   using Label = std::optional<std::string>;
-  // `thousandths`: clients see a fraction, while commands and the row have a thousand times that.
+  // The unit of a queue option. With `thousandths`, clients see a fraction, while commands and the stored row
+  // have a thousand times that value.
   enum class Unit : std::uint8_t { none, seconds, milliseconds, thousandths };
 
-  std::string_view name;  // in JSON and in ConfigureCommand
+  std::string_view name;  // the option's name in JSON and in ConfigureCommand
   std::variant<bool Row::*, std::int32_t Row::*, std::int64_t Row::*, std::string Row::*, Label Row::*,
                store::RateLimit Row::*, store::OnExhausted Row::*>
       member;
   // The section of the dashboard that shows the option. Options in the category Retention can delete
   // messages.
   std::string_view category;
-  // The flag of queenctl. Like `category`, it is empty if the option exists only for compatibility.
+  // The command-line flag of queenctl that sets the option. Empty if the option exists only for
+  // compatibility, as is `category`.
   std::string_view flag;
-  std::string_view help;  // without the unit or a full stop
+  std::string_view help;  // the option's help text, without the unit or a full stop
   Unit unit = Unit::none;
   std::int64_t min = INT32_MIN, max = INT32_MAX;
-  bool clamps = false;  // a number beyond a limit becomes the limit, instead of an error
-  std::uint32_t data_version = kDataVersionMin;  // needed by any value but the default
-  std::string_view topic_config = {};            // its name in Kafka, if it has one
-  // The member that stores the value, without effect, while the cluster is below `data_version`. Earlier
-  // releases accepted the option and ignored it, so clients that send it must not fail during an upgrade.
+  bool clamps = false;  // if set, a value outside `min`..`max` becomes the nearest limit instead of an error
+  // The data version that the cluster must have before the option can be set to anything but its default.
+  std::uint32_t data_version = kDataVersionMin;
+  std::string_view topic_config = {};  // the option's name as a Kafka topic config, if it has one
+  // The member of the queue's row that stores the option's value, without effect, while the cluster is below
+  // `data_version`. Earlier releases accepted the option and ignored it, so clients that send it must not
+  // fail during an upgrade.
   std::int32_t Row::* inactive = nullptr;
   bool has_effect = true;
 
@@ -57,10 +61,11 @@ struct QueueOption {
   constexpr QueueOption in_kafka(std::string_view config) const {
     return with(&QueueOption::topic_config, config);
   }
-  // For an option that is accepted and ignored. Its `help` names the option to use instead.
+  // Returns a copy that is marked as accepted but ignored. The `help` of such an option names the option to
+  // use instead.
   constexpr QueueOption without_effect() const { return with(&QueueOption::has_effect, false); }
 
-  // Returns the value as a Kafka config has it.
+  // Returns the option's value in `row`, formatted as the value of a Kafka config.
   std::string text_in(const Row& row) const;
   template <class Value>
   constexpr bool is() const {
@@ -68,7 +73,7 @@ struct QueueOption {
   }
 };
 
-// The parts of kQueueOptions.
+// The queue options, grouped by subject. The groups are concatenated into kQueueOptions.
 namespace option_table {
 
 using enum QueueOption::Unit;
@@ -77,7 +82,7 @@ using Row = store::QueueRow;
 inline constexpr std::string_view kDelivery = "Delivery", kRetries = "Retries", kLimits = "Limits",
                                   kRetention = "Retention", kOther = "Other";
 
-// When messages are delivered, and how often.
+// The queue options that control when messages are delivered, and how often.
 inline constexpr auto kForDelivery = std::to_array<Option>({
     Option{"priority", &Row::priority, kDelivery, "--priority",
            "A pop by namespace or task serves queues of a higher priority first"}
@@ -114,7 +119,7 @@ inline constexpr auto kForDelivery = std::to_array<Option>({
         .clamped(0),
 });
 
-// How messages and their ids are stored, and for how long.
+// The queue options that control how messages and their ids are stored, and for how long.
 inline constexpr auto kForStorage = std::to_array<Option>({
     {"retentionSeconds", &Row::retention_seconds, kRetention, "--retention",
      "The age at which messages are removed, consumed or not; 0 is off", seconds},
@@ -140,7 +145,7 @@ inline constexpr auto kForStorage = std::to_array<Option>({
         .within(60, 31'536'000),
 });
 
-// How the retry delay grows.
+// The queue options that control how the retry delay grows.
 inline constexpr auto kForBackoff = std::to_array<Option>({
     Option{"retryMultiplier", &Row::retry_multiplier_permille, kRetries, "--retry-multiplier",
            "Multiplies the retry delay after each further failure; 1 to 100", thousandths}
@@ -153,7 +158,7 @@ inline constexpr auto kForBackoff = std::to_array<Option>({
         .within(0, 1000),
 });
 
-// How much of a partition can be read, apart from the age of its messages.
+// The queue options for reading beyond retention, and for retention by count and size.
 inline constexpr auto kForHistory = std::to_array<Option>({
     {"readBeyondRetention", &Row::read_beyond_retention, kRetention, "--read-beyond-retention",
      "Reads what retention has removed from the lake. Sets the sink's hold, without an end"},
@@ -167,7 +172,7 @@ inline constexpr auto kForHistory = std::to_array<Option>({
         .since(kKafkaStorageVersion),
 });
 
-// How fast a group gets messages.
+// The queue options that limit how fast a consumer group gets messages.
 inline constexpr auto kForPacing = std::to_array<Option>({
     Option{"maxConcurrency", &Row::max_concurrency, kLimits, "--max-concurrency",
            "How many partitions a group may hold at once; 0 is no limit"}
@@ -184,7 +189,7 @@ inline constexpr auto kForPacing = std::to_array<Option>({
         .in_kafka("queen.partition.rate.limit"),
 });
 
-// What becomes of a message after its last attempt.
+// The queue options that control what becomes of a message after its last delivery attempt.
 inline constexpr auto kForDeadLetters = std::to_array<Option>({
     Option{"onExhausted", &Row::on_exhausted, kRetries, "--on-exhausted",
            "After the last retry: advance to the next message, or hold the partition for an operator"}
@@ -220,24 +225,26 @@ inline constexpr auto kAll =
 
 }  // namespace option_table
 
-// Responses list the options in this order, except the labels, which they show elsewhere.
+// All queue options. Responses list them in this order, except the labels `namespace` and `task`, which are
+// shown separately.
 inline constexpr auto kQueueOptions = option_table::kAll;
 
-// The options that a group can have for itself, in the order of store::GroupLimits.
+// The queue options that a consumer group can override start at this index of kQueueOptions, in the order of
+// store::GroupLimits.
 inline constexpr auto kFirstGroupOption = static_cast<std::size_t>(
     std::ranges::find(kQueueOptions, std::string_view("maxConcurrency"), &QueueOption::name) -
     kQueueOptions.begin());
 inline constexpr auto kGroupOptions = std::span(kQueueOptions).subspan<kFirstGroupOption, 3>();
 
-// Calls `visit(option, own_value, row_value)` for each of kGroupOptions. `own` is a store::GroupLimits, whose
-// values are optional, and `row` is a store::QueueRow.
+// Calls `visit(option, own_value, row_value)` for each queue option that a consumer group can override. `own`
+// is the group's store::GroupLimits, whose values are optional, and `row` is the queue's store::QueueRow.
 void each_group_option(auto& own, auto& row, const auto& visit) {
   visit(kGroupOptions[0], own.max_concurrency, row.max_concurrency);
   visit(kGroupOptions[1], own.rate_limit, row.rate_limit);
   visit(kGroupOptions[2], own.partition_rate_limit, row.partition_rate_limit);
 }
 
-// A rate limit as queenctl and Kafka's configs write it.
+// Describes, for error messages, how a rate limit is written in queenctl and in Kafka's configs.
 inline constexpr std::string_view kRateLimitSyntax =
     "0, or MESSAGES/PERIOD[:BURST] such as 100/1s:10, with counts of 1 to 1000000 and a period of 1ms to 7d";
 std::optional<store::RateLimit> parse_rate_limit(std::string_view text);

@@ -15,9 +15,9 @@ using namespace detail;
 
 namespace {
 
-// A message that the sink has committed is retained until it has this age, for late readers. The age counts
-// from now and not from the end of the sink's last window. That end moves only after a push, so a full disk,
-// which refuses pushes, would never be freed.
+// Where retention waits for a sink, a message that the sink has committed is still kept until it has this
+// age, for late readers. The age is measured against the current time and not against the sink's last commit.
+// That commit advances only after a push, so a full disk, which refuses pushes, would never be freed.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;
@@ -26,13 +26,15 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
   return now_us - seconds * kSecondUs;
 }
 
-// Returns the timestamp before which messages are no longer held for a sink (retentionSinkHoldMaxSeconds).
+// Returns the timestamp before which retention removes messages even if the sink has not committed them
+// (retentionSinkHoldMaxSeconds).
 std::int64_t hold_cap(const store::QueueRow& queue, std::int64_t now_us) {
   const std::int64_t seconds = queue.retention_sink_hold_max_seconds;
   return ago(now_us, seconds == 0 ? kHoldSecondsDefault : std::max(seconds, kHoldSecondsMin));
 }
 
-// Returns the timestamp from which the sink hold protects messages from retention.
+// Returns the timestamp from which retention must keep messages for the sink named in the option
+// retentionSinkHold.
 std::int64_t hold_floor(const store::QueueRow& queue, std::int64_t now_us,
                         std::optional<std::int64_t> sink_end) {
   if (queue.read_beyond_retention) return sink_end.value_or(Cutoffs::kNever);
@@ -169,14 +171,15 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
 
   bool idle = true;
   view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& cursor) {
-    // The partition's rate limit must have refilled, because a new partition of the same name would start
-    // with a full burst.
+    // An empty partition may be deleted only once its rate limit has refilled, because a new partition of the
+    // same name would start with a full burst.
     idle = !cursor.redrive && !cursor.held() && cursor_idle(cursor, before) &&
            store::partition_bucket(*view.queue(partition.queue), group.name, cursor).full_at() <= now_us;
     return idle;
   });
 
-  // Streams state keeps the partition alive: open windows wait indefinitely for its next message.
+  // A partition in which a stream query has state is not deleted, because the query's open windows wait
+  // indefinitely for the partition's next message.
   return idle && store::kStreamsState.keys_of_partition(view, pid, 1).empty();
 }
 

@@ -15,32 +15,40 @@
 
 namespace queen::machine {
 
-// An append is eligible for removal if its timestamp is below a cutoff. A disabled cutoff is kNever.
+// The times before which retention removes a queue's data: an append is eligible if its timestamp is below a
+// cutoff. A disabled cutoff is kNever.
 struct Cutoffs {
   static constexpr std::int64_t kNever = std::numeric_limits<std::int64_t>::min();
-  std::int64_t all = kNever;        // from retentionSeconds
-  std::int64_t completed = kNever;  // from completedRetentionSeconds; applies only if completed() is true
-  std::int64_t wait = kNever;       // from maxWaitTimeSeconds
-  std::int64_t txns = kNever;       // for forgetting transaction ids; applies only below log_start
-  // For evicting append rows. Equals `txns`, or is earlier if pops need the rows to evaluate a delay or
-  // window.
+  std::int64_t all = kNever;  // messages before this time are removed, consumed or not (retentionSeconds)
+  // Messages before this time are removed if they have been consumed, as completed() decides
+  // (completedRetentionSeconds).
+  std::int64_t completed = kNever;
+  // Messages before this time are removed even if retention is off or waits for a sink (maxWaitTimeSeconds).
+  std::int64_t wait = kNever;
+  // The transaction ids of messages before this time are forgotten, provided that the messages have been
+  // removed.
+  std::int64_t txns = kNever;
+  // The in-memory rows that describe appends before this time are evicted. It is the cutoff for transaction
+  // ids (`txns`), or earlier if pops need the rows to evaluate delayedProcessing or windowBuffer.
   std::int64_t rows = kNever;
 
   // Returns the latest cutoff that deletes messages, or kNever if the queue keeps them forever.
   std::int64_t furthest() const;
 };
-// `sink_end_us` is the committed end time of the sink named by the queue's retention hold, if any.
-// `txn_window_min_us` is the minimum time for which transaction id hashes are kept.
+// Returns the times before which retention may remove the queue's data. `sink_end_us` is the time up to which
+// the sink named in retentionSinkHold has committed, if any. `txn_window_min_us` is the minimum time for
+// which transaction id hashes are kept.
 Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optional<std::int64_t> sink_end_us,
                    std::int64_t txn_window_min_us);
 
-// Like cutoffs_of(), as if the queue had no retention hold.
+// Returns the times before which retention would remove the queue's data if it did not wait for a sink
+// (retentionSinkHold).
 Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
                              std::int64_t txn_window_min_us);
 
-// `retentionMessages` and `retentionBytes`; 0 = no limit. The oldest messages of a partition are removed for
-// as long as the others still reach one of the limits. The count is exact. The size is that of whole appends,
-// uncompressed, so the newest append always stays.
+// The options `retentionMessages` and `retentionBytes`; 0 = no limit. The oldest messages of a partition are
+// removed for as long as the remaining ones still reach one of the limits. The count is exact. The size is
+// that of whole appends, uncompressed, so the newest append always stays.
 struct RetentionLimits {
   std::int64_t messages = 0, bytes = 0;
 
@@ -52,36 +60,42 @@ struct RetentionLimits {
   bool reached_by(std::int64_t kept_messages, std::int64_t kept_bytes) const {
     return (messages > 0 && kept_messages >= messages) || (bytes > 0 && kept_bytes >= bytes);
   }
-  // Returns whether retention may have something to remove. If only the size is exceeded, the oldest append
-  // may still have to stay, because the others alone would fall below the limit.
+  // Returns whether the partition exceeds a retention limit on count or size. If only the size is exceeded,
+  // nothing may be removable yet, because without the oldest append the partition would fall below the limit.
   bool exceeded_by(const store::Partition& partition) const {
     return reached_by(partition.last_offset - partition.log_start, partition.retained_bytes - 1);
   }
 };
 
-// The limits remove no message with a timestamp from `from_us` on, because `sink` has yet to commit it.
+// Says that retention by count or size must keep the messages with a timestamp from `from_us` on, because
+// `sink` has yet to commit them to the lake.
 struct LimitsHold {
   std::int64_t from_us = std::numeric_limits<std::int64_t>::max();
   std::string sink = {};
 };
-// A limit on size or count can be exceeded long before a sink's window closes. So unlike retention by age,
-// these limits wait for every sink that mirrors the queue, as well as for the sink of the retention hold.
-// They wait at most retentionSinkHoldMaxSeconds. `queue.row` must be set.
+// Returns the time from which retention by count or size must keep messages for a sink. Such a limit can be
+// exceeded long before a sink's next commit. So unlike retention by age, it waits for every sink that copies
+// the queue, as well as for the one in retentionSinkHold, but at most for retentionSinkHoldMaxSeconds.
+// `queue.row` must be set.
 LimitsHold limits_hold(const store::View& view, const store::Queue& queue, std::int64_t now_us);
 
-// For a queue that is read beyond retention: returns a time such that retention by age has removed no newer
-// message from the log.
+// Returns an upper bound of the timestamps of the messages that retention by age has removed from the log of
+// a queue with readBeyondRetention.
 std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us);
-// Carries the time of removed_before_us(), and the time of the last purge, over from `old` to the options
-// that replace it.
+// When the queue options `row` replace `old`, carries over the two times that bound what can be read from the
+// lake: that of the queue's last purge, and that up to which retention may have removed messages from the
+// log.
 void keep_history_times(store::QueueRow& row, const store::QueueRow& old, std::int64_t now_us);
 
-// Returns the timestamp from which pops need the append rows in memory, to evaluate a delay or window buffer.
+// Returns the timestamp from which the rows that describe appends must stay in memory, because pops need them
+// to evaluate delayedProcessing or windowBuffer.
 std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us);
 
-// Append rows created before the time in this flag may have been evicted inside the deduplication window.
+// Names a replicated timestamp. The transaction ids of appends before that time may have been evicted from
+// memory while still inside the deduplication window.
 inline constexpr std::string_view kEvictedBeforeFlag = "rows_evicted_before";
-// Returns the time in kEvictedBeforeFlag, or 0 if no row was evicted early. It never decreases.
+// Returns the time before which transaction ids may have been evicted from memory while still inside the
+// deduplication window, or 0 if none were. It never decreases.
 std::int64_t evicted_before_us(const store::View& view);
 
 // The progress of a partition's consumer groups.
@@ -90,8 +104,9 @@ struct Completion {
   // without a cursor. Each is nullopt if there is no such group.
   std::optional<std::int64_t> committed;
   std::optional<std::int64_t> wanted_us;
-  // Some group has acknowledged each retained message up to this offset. A cursor acknowledged the
-  // `total_consumed` messages that end at its committed offset, and says nothing about earlier ones.
+  // Each retained message up to this offset has been acknowledged by some group. A cursor is evidence only
+  // for the `total_consumed` messages that end at its committed offset, because its group may have skipped
+  // earlier ones.
   std::int64_t acknowledged = -1;
 };
 struct RegisteredGroup {
@@ -109,8 +124,9 @@ bool completed(const Completion& completion, std::int64_t last_offset, std::int6
 bool message_due(const Cutoffs& cutoffs, const Completion& completion, std::int64_t last_offset,
                  std::int64_t timestamp);
 
-// Returns whether the partition is empty and has been idle for `cleanup_us`. Its hashes and append rows must
-// be gone too, because a recreated partition could not deduplicate against them.
+// Returns whether the partition may be deleted, because it is empty and has been idle for `cleanup_us`. Its
+// transaction ids must have been forgotten too, because a recreated partition could not deduplicate against
+// them.
 bool partition_dead(const store::View& view, Pid pid, const store::Partition& partition, std::int64_t now_us,
                     std::int64_t cleanup_us);
 

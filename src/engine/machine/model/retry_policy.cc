@@ -9,7 +9,8 @@
 
 namespace queen::machine {
 
-// Uses only multiplications of doubles, which IEEE 754 defines exactly; std::pow() differs between libraries.
+// The delay must be the same on every node, so it is computed only with multiplications of doubles, which
+// IEEE 754 defines exactly; std::pow() differs between libraries.
 std::int64_t retry_delay_us(const store::QueueRow& queue, std::uint32_t earlier_failures, Pid pid,
                             std::int64_t now_us) {
   if (queue.retry_delay <= 0) return 0;

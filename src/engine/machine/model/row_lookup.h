@@ -31,7 +31,8 @@ T must(Result<T> result) {
   return std::move(*result);
 }
 
-// These return null if the queue does not exist or the group is not registered. See TypedView for lifetimes.
+// queue_row() and group_row() return null if the queue does not exist or the group is not registered.
+// TypedView says how long the pointers are valid.
 const store::QueueRow* queue_row(const View& view, std::string_view tenant, std::string_view queue);
 const store::GroupRow* group_row(const View& view, std::string_view tenant, std::string_view queue,
                                  std::string_view group);
@@ -41,18 +42,20 @@ const store::Queue* tenants_queue_of(const View& view, std::string_view tenant, 
 // A lease belongs to one group, so an ack or a streams cycle that has a lease id need not name its group. The
 // next three functions find the group.
 
-// Returns whether the cursor holds the lease, which may have expired, or has released it last.
+// Returns whether `lease` is the cursor's current lease, which may have expired, or the last one that it
+// released.
 inline bool knows_lease(const store::CursorRow& cursor, const store::LeaseId& lease) {
   return cursor.worker == lease || (cursor.released && cursor.released->worker == lease);
 }
 // Returns the group whose cursor in the partition holds the lease, or null.
 const store::Group* group_with_lease(const View& view, Pid pid, const store::LeaseId& lease);
-// Like group_with_lease(), but also finds a group that has released the lease last. That takes a search of
-// the partition's cursors; each one decrements `cursors_left`, and the search ends at 0.
+// Returns the group whose cursor in the partition holds `lease` or released it last, or null. A released
+// lease takes a search of the partition's cursors; each one decrements `cursors_left`, and the search ends at
+// 0.
 const store::Group* group_knowing_lease(const View& view, Pid pid, const store::LeaseId& lease,
                                         std::size_t& cursors_left);
 
-// The id allocators and timestamps that carry over from one entry to the next.
+// The id allocators and timestamps that carry over from one log entry to the next.
 struct LogState {
   std::uint64_t next_pid = 1;
   std::uint64_t kv_version_next = 1;
@@ -63,18 +66,19 @@ struct LogState {
   void save(View& view) const;
 };
 Result<std::uint64_t> meta_number(const View& view, std::string_view name, std::uint64_t otherwise);
-// Returns the highest data version that a new entry may use.
+// Returns the highest data version (format version of the cluster) that a new log entry may use.
 std::uint64_t data_version(const View& view);
-// Returns an error with the code `retry` if the cluster is below the data version `needed`. `feature` is for
-// the error text. The node that receives a request must call it, and not only the leader, because an older
-// leader may fail to decode the command, or may ignore a part of it.
+// Returns an error with the code `retry` if the cluster has not been upgraded to the data version `needed`.
+// `feature` is for the error text. The node that receives a request must call it, and not only the leader,
+// because an older leader may fail to decode the command, or may ignore a part of it.
 std::optional<RequestError> require_data_version(const View& view, std::string_view feature,
                                                  std::uint32_t needed);
 
-// Returns the value of a flag that holds an i64 row, or 0 if it is not set.
+// Returns the integer in the flag (a named value in the replicated state) `name`, or 0 if it is not set.
 std::int64_t number_flag(const View& view, const store::KeyOf<store::FlagKey>& name);
 
-// Returns the keys of what the transaction has staged: its records in order, then the offsets of each group.
+// Returns the store keys of what an open Kafka transaction has written but not committed: its records in
+// order, then the offsets of each group.
 std::vector<Bytes> staged_keys_of(const View& view, std::string_view tenant, const store::TransactorRow& row);
 
 }  // namespace queen::machine::detail

@@ -14,12 +14,14 @@ namespace queen::machine {
 
 inline constexpr std::size_t kSinkNameBytesMax = 64;
 
-// Whether `name` is valid as the option `retentionSinkHold`, where an empty name means no hold.
+// Returns whether `name` is valid for the option `retentionSinkHold`, which names the sink that retention
+// waits for. An empty name is valid and means none.
 inline bool is_sink_hold_name(std::string_view name) {
   return name.size() <= kSinkNameBytesMax && is_alphanumeric_or(name, "._-");
 }
 
-// A store key also holds the tenant (36 bytes) and the namespace `queen-s3`, each with a 2-byte terminator.
+// The longest KV key that a sink can use. The store's key also holds the tenant (36 bytes) and the namespace
+// `queen-s3`, each with a 2-byte terminator.
 inline constexpr std::size_t kSinkKeyBytesMax = store::kKeyBytesMax - (36 + 2) - (8 + 2);
 
 // Concatenates `before`, the percent-encoded `name` and `after`. If that exceeds kSinkKeyBytesMax, the name
@@ -31,20 +33,23 @@ inline std::string sink_key(const std::string& before, std::string_view name, co
   return before + encoded + after;
 }
 
-// `s3:<sink>:<queue>:<document>`. A sink name has at most 64 bytes.
+// Returns the KV key `s3:<sink>:<queue>:<document>`, under which a sink keeps a piece of its state for a
+// queue. A sink name has at most 64 bytes.
 inline std::string sink_document_key(std::string_view sink, std::string_view queue,
                                      std::string_view document) {
   return sink_key("s3:" + std::string(sink) + ":", queue, ":" + std::string(document));
 }
 
-// A sink registers for tombstones with a row at one of these prefixes, followed by its name.
+// A sink announces that it copies all queues, or one, with a KV row whose key is this prefix, or
+// mirror_prefix(), followed by the sink's name. The broker then writes a tombstone row for that sink when it
+// removes a partition.
 inline constexpr std::string_view kMirrorAllPrefix = "mirror:*:";
 inline std::string mirror_prefix(std::string_view queue) {
   return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
 
-// derived_key() is the key of a partition's DerivedMessages (machine/model/erasures.h). The keys of one queue
-// begin with derived_prefix().
+// Returns the prefix of the KV keys (derived_key()) that record, for each partition of the queue, which
+// messages the broker has made from stored data such as timers (DerivedMessages in erasures.h).
 inline std::string derived_prefix(std::string_view queue) {
   return "derived:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
@@ -52,9 +57,9 @@ inline std::string derived_key(std::string_view queue, std::string_view partitio
   return derived_prefix(queue) + hex_lower(xxh3_128(partition).view());
 }
 
-// early_removal_key() is the key of the row with the first offset that was removed from a partition before
-// the sink had stored its baseline (machine/plan/tombstones.cc). The keys of one queue begin with
-// early_removal_prefix().
+// Returns the prefix of the KV keys (early_removal_key()) that record, for each partition of the queue, the
+// first offset that was removed after the sink registered and before it first ran
+// (machine/plan/tombstones.cc).
 inline std::string early_removal_prefix(std::string_view sink, std::string_view queue) {
   return "removed:" + std::string(sink) + ":" + hex_lower(xxh3_128(queue).view()) + ":";
 }
@@ -66,7 +71,8 @@ inline std::string early_removal_key(std::string_view sink, std::string_view que
 inline std::string tombstone_prefix(std::string_view sink) {
   return "deleted:" + std::string(sink) + ":";
 }
-// The keys under this prefix sort in the order in which they were written.
+// Returns the prefix of the KV rows that tell the sink about removed partitions of the queue. The keys sort
+// in the order in which they were written.
 inline std::string tombstone_prefix(std::string_view sink, std::string_view queue) {
   return tombstone_prefix(sink) + hex_lower(xxh3_128(queue).view()) + ":";
 }

@@ -35,10 +35,11 @@ inline constexpr std::string_view kProxyUsageNamespace = "px.usage";
 inline constexpr std::string_view kProxySinksNamespace = "px.s3sinks";
 inline constexpr std::string_view kPlacementNamespace = "placement";
 
-// Who may use a namespace through the KV routes, in addition to what the route and the grants require.
+// Who may use a KV namespace through the HTTP API. The caller must also pass the usual checks of the route
+// and of its access grants.
 enum class KvCallers : std::uint8_t {
   anyone,
-  admin,         // the role admin, without grants
+  admin,         // a caller with the role admin that is not restricted by access grants
   system_route,  // an admin, and only through POST /api/v1/system/kv
   nobody,
 };
@@ -50,21 +51,23 @@ struct KvAccess {
   bool through_proxy = false;
 };
 
-// The limits from which a write is exempt. By default it is exempt from none.
+// The resource limits from which the broker's own writes to a KV namespace are exempt. By default there are
+// none.
 struct KvExemption {
-  bool disk = false;    // the disk limit, and admission control
-  bool memory = false;  // the memory limit
+  bool disk = false;    // exempt from the node's disk limit, and from admission control
+  bool memory = false;  // exempt from the node's memory limit
   ChargedUpTo quota = ChargedUpTo::limit;
 };
 
 struct SystemNamespace {
   std::string_view name;
-  // Set if the namespace is in the reserved tenant, which no request reaches. In other tenants the name is an
-  // ordinary one.
+  // Set if the KV namespace belongs to the broker's reserved tenant, which no request can reach. In other
+  // tenants the same name is an ordinary namespace.
   bool in_reserved_tenant = false;
   KvAccess access = {};
   KvExemption exemption = {};
-  // `reported` if a row can name an erased partition. The receipt says that KV entries remain.
+  // What the erasure of a partition does with the namespace's rows. It is `reported` if a row can name the
+  // partition: the row stays, and the erasure's receipt says that KV entries remain.
   store::OnErase on_erase = store::OnErase::unaffected;
 };
 
@@ -74,8 +77,9 @@ inline constexpr KvAccess kForAdmins{
     .read = KvCallers::admin, .check = KvCallers::admin, .write = KvCallers::admin, .through_proxy = true};
 inline constexpr KvExemption kPassesEveryLimit{.disk = true, .memory = true, .quota = ChargedUpTo::unlimited};
 
-// An operator must be able to revoke the keys of a tenant that has filled a node, to remove that tenant, and
-// to move its replicas.
+// Declares a KV namespace of the broker's reserved tenant. Its writes are exempt from every resource limit,
+// because an operator must be able to revoke the keys of a tenant that has filled a node, to remove that
+// tenant, and to move its replicas.
 constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
   return {.name = name, .in_reserved_tenant = true, .exemption = kPassesEveryLimit};
 }
@@ -83,9 +87,10 @@ constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
 }  // namespace detail
 
 inline constexpr std::array kSystemNamespaces{
-    // Retention and the sink's buffers wait for these rows. There are a few for each queue and node,
-    // tombstones and early removals until the sink has read them, and at most 16 MiB of schemas. The rows
-    // describe the nodes, which the proxy hides from tenants.
+    // The state of the S3 sinks. It is exempt from every resource limit, because retention and the sinks'
+    // buffers wait for these writes. Its size is bounded: a few rows for each queue and node, notes of
+    // removed messages until the sink has read them, and at most 16 MiB of schemas. The proxy hides it from
+    // tenants, because the rows describe the nodes.
     SystemNamespace{.name = kSinkNamespace,
                     .access = {.read = KvCallers::admin,
                                .check = KvCallers::admin,
@@ -93,8 +98,9 @@ inline constexpr std::array kSystemNamespaces{
                                .through_proxy = false},
                     .exemption = detail::kPassesEveryLimit,
                     .on_erase = store::OnErase::reported},
-    // Anyone may use `check`, which is how a write makes sure that its client still holds a lock. Only the
-    // renewal of a lock is exempt, and it replaces a row.
+    // The KV rows of clients' locks. Anyone may use the KV operation `check` on them, which is how a write
+    // makes sure that its client still holds a lock. Only the renewal of a lock is exempt from the memory
+    // limit, and it replaces a row instead of adding one.
     SystemNamespace{.name = kLocksNamespace,
                     .access = {.read = KvCallers::admin,
                                .check = KvCallers::anyone,
@@ -107,28 +113,30 @@ inline constexpr std::array kSystemNamespaces{
     // The progress of `queenctl lake restore`. If a row were deleted, the restore would push its records
     // again, and the sink would add them to a lake that already has them.
     SystemNamespace{.name = kRestoreNamespace, .access = detail::kForAdmins},
-    // Only writes that take access away are exempt, so that a client that fills a node can be stopped. They
-    // add at most 1,000 empty rows.
+    // The KV rows of the access rules. Only writes that take access away are exempt from resource limits, so
+    // that a client that fills a node can be stopped. They add at most 1,000 empty rows.
     SystemNamespace{.name = kAccessNamespace,
                     .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve}},
-    detail::in_reserved_tenant(kProxyMetaNamespace),       // two rows
-    detail::in_reserved_tenant(kProxyDirectoryNamespace),  // a row for each tenant, user and key
-    detail::in_reserved_tenant(kProxyChangesNamespace),    // 256 rows
-    detail::in_reserved_tenant(kProxyUsageNamespace),  // a row for each tenant and period, until it is old
-    detail::in_reserved_tenant(kProxySinksNamespace),  // a row for each tenant
-    detail::in_reserved_tenant(kPlacementNamespace),   // one row
+    detail::in_reserved_tenant(kProxyMetaNamespace),       // this KV namespace has only two rows
+    detail::in_reserved_tenant(kProxyDirectoryNamespace),  // has a KV row for each tenant, user and API key
+    detail::in_reserved_tenant(kProxyChangesNamespace),    // this KV namespace has at most 256 rows
+    // This KV namespace has a row for each tenant and period of usage, until the period is old.
+    detail::in_reserved_tenant(kProxyUsageNamespace),
+    detail::in_reserved_tenant(kProxySinksNamespace),  // has a KV row for each tenant's S3 sink
+    detail::in_reserved_tenant(kPlacementNamespace),   // this KV namespace has only one row
 };
 static_assert(std::ranges::count(kSystemNamespaces, store::OnErase::removed, &SystemNamespace::on_erase) == 0,
               "an erasure has no step that removes KV rows");
 
-// Returns null if no tenant has a system namespace of this name.
+// Returns the rules of the KV namespace `name` if the broker uses it for its own state, and otherwise null.
 constexpr const SystemNamespace* find_system_namespace(std::string_view name) {
   for (const SystemNamespace& one : kSystemNamespaces)
     if (one.name == name) return &one;
   return nullptr;
 }
 
-// Returns who may use the namespace in a tenant that requests can reach.
+// Returns who may read, check and write the KV namespace `name` in an ordinary tenant (not the broker's
+// reserved one).
 constexpr KvAccess access_to(std::string_view name) {
   const SystemNamespace* system = find_system_namespace(name);
   if (system != nullptr && !system->in_reserved_tenant) return system->access;

@@ -24,7 +24,8 @@ constexpr TopicConfigRule one_of(std::string_view name, ConfigType type, std::st
                                  std::string_view choices) {
   return {name, type, default_value, 0, 0, choices};
 }
-// For a config that asks for behaviour which Queen lacks.
+// Returns a rule that accepts only the default `value`, for a Kafka topic config whose other values ask for
+// behaviour that Queen lacks.
 constexpr TopicConfigRule only_default(std::string_view name, ConfigType type, std::string_view value) {
   return one_of(name, type, value, value);
 }
@@ -37,8 +38,8 @@ constexpr TopicConfigRule since(std::uint32_t data_version, TopicConfigRule rule
   return rule;
 }
 
-// The configs that are stored in a topic's row. Release 0.1 keeps those that it does not know, and ignores
-// them.
+// The rules of the Kafka topic configs that are stored in a topic's row, and not as queue options. Release
+// 0.1 keeps the configs that it does not know, and ignores them.
 constexpr auto kStoredConfigRules = [] {
   using enum ConfigType;
   return std::to_array<TopicConfigRule>({
@@ -50,7 +51,7 @@ constexpr auto kStoredConfigRules = [] {
       {"delete.retention.ms", int64, "86400000"},
       only_default("errors.deadletterqueue.group.enable", boolean, "false"),
       no_effect({"file.delete.delay.ms", int64, "60000"}),
-      no_effect({"flush.messages", int64, "1", 1}),  // a majority syncs every write
+      no_effect({"flush.messages", int64, "1", 1}),  // ignored, because a Raft majority syncs every write
       no_effect({"flush.ms", int64, "0"}),
       no_effect({"follower.replication.throttled.replicas", list, ""}),
       no_effect({"index.interval.bytes", int32, "4096"}),
@@ -66,7 +67,8 @@ constexpr auto kStoredConfigRules = [] {
             one_of(kTimestampTypeConfig, string, "CreateTime", "CreateTime|LogAppendTime")),
       {"min.cleanable.dirty.ratio", real, "0.5", 0, 1},
       {"min.compaction.lag.ms", int64, "0"},
-      {"min.insync.replicas", int32, "1", 1},  // the listener compares it with the majority
+      // The Kafka listener compares min.insync.replicas with the size of a Raft majority.
+      {"min.insync.replicas", int32, "1", 1},
       no_effect(one_of("preallocate", boolean, "false", "false|true")),
       one_of(kPartitioningConfig, string, "number", "number|key"),
       no_effect({"remote.copy.lag.bytes", int64, "-1", -1}),
@@ -135,8 +137,9 @@ std::optional<store::TopicRow> topic_row(const store::View& view, const store::Q
   return store::kTopics.get(view, {queue.tenant, queue.name});
 }
 
-// Returns the number of partitions of an undeclared topic; see Topic. A queue may have a million partitions,
-// so this bisects instead of listing them.
+// Returns the number of partitions to report for a queue that no Kafka client has declared as a topic, from
+// its partitions that are named "0", "1" and so on (see Topic). A queue may have a million partitions, so
+// this bisects instead of listing them.
 std::int32_t count_numbers(const store::View& view, store::QueueId queue) {
   constexpr std::int32_t kProbed = 64;
   const auto exists = [&](std::int32_t number) {
@@ -180,8 +183,9 @@ bool has_distinct_key_names(const store::View& view) {
   if (store::kFlags.contains(view, kDistinctKeyNamesFlag)) return true;
   if (detail::data_version(view) < kDistinctKeyNamesVersion) return false;
 
-  // The newer rule waits until no open transaction has staged records for a keyed topic, because its commit
-  // could still create a partition under the older rule.
+  // The rule that gives each key its own partition takes effect only once no open Kafka transaction has
+  // records for a topic that is partitioned by key. The commit of such a transaction could still create a
+  // partition under the older rule, in which keys can share one.
   bool staged_keys = false;
   store::kStaged.each(view, {}, [&](const store::Stored<store::StagedKey, store::StagedRow>& entry) {
     const store::StagedKey key = entry.key();

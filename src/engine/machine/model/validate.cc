@@ -9,7 +9,7 @@
 namespace queen::machine {
 namespace {
 
-constexpr std::size_t kSortedInline = 128;  // values that a check sorts without allocating
+constexpr std::size_t kSortedInline = 128;  // how many values a check of an entry can sort without allocating
 
 Error invalid_entry(std::string what) {
   return {Errc::corrupt, "entry: " + std::move(what)};
@@ -68,7 +68,7 @@ Status check_numbers(const Entry& entry) {
   return {};
 }
 
-// Rows store offsets as signed integers.
+// The highest valid offset of a message, since the store keeps offsets as signed 64-bit integers.
 constexpr std::uint64_t kOffsetMax = (1ULL << 63) - 1;
 
 struct WellFormedCheck {
@@ -105,7 +105,8 @@ struct WellFormedCheck {
     const bool leased = row.worker.has_value();
     return effect.pid.value != 0 && !effect.group.empty() && row.committed >= -1 &&
            leased == row.batch_end.has_value() && leased == row.lease_expires.has_value() &&
-           (!leased || *row.batch_end >= row.committed);  // equal: the empty batch of a streams claim
+           // `batch_end` equals `committed` if a stream query has taken a lease on no messages.
+           (!leased || *row.batch_end >= row.committed);
   }
   bool operator()(const DlqInsert& effect) const {
     return non_empty(effect.tenant, effect.queue, effect.row.group) &&
