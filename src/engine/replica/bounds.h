@@ -13,13 +13,14 @@ struct Bounds {
   Bound<std::uint64_t> append_bytes{1 << 20, AtLeast{1}};
   // Bytes of appends in flight to one follower. Further appends wait for an acknowledgment.
   Bound<std::uint64_t> append_window_bytes{16 << 20, AtLeast{1}};
-  // Bytes of entries in one load from the disk. A larger entry is loaded alone.
+  // Bytes of Raft entries in one read from the log files. A larger entry is read alone.
   Bound<std::uint64_t> load_bytes{4 << 20, AtLeast{1}};
-  // Entries in one load from the disk, not counting the first.
+  // Raft entries in one read from the log files, not counting the first entry.
   Bound<std::uint64_t> load_entries{4'096, AtLeast{0}};
-  // Bytes of committed entries in one batch for apply. A larger entry is passed alone.
+  // Bytes of committed entries that are handed to the apply thread at once. A larger entry is passed alone.
   Bound<std::uint64_t> delivery_bytes{4 << 20, AtLeast{1}};
-  // Bytes of delivered entries that wait to be applied. Later entries are delivered once apply has caught up.
+  // Bytes of committed entries that may wait for the apply thread. Later entries are handed over once it has
+  // caught up.
   Bound<std::uint64_t> unapplied_bytes{32 << 20, AtLeast{1}};
 
   // Bytes in one chunk of a snapshot. A larger file continues in the next chunk.
@@ -28,7 +29,8 @@ struct Bounds {
   Bound<std::size_t> chunk_pieces{64, AtLeast{1}};
   // Chunks of a snapshot that are requested and not yet written. Further requests wait.
   Bound<std::uint64_t> chunks_in_flight{4, AtLeast{1}};
-  // Bytes of records in one response to a tail repair. The repairing node asks for the next page.
+  // Bytes of log records in one response to a node that is restoring the damaged end of its log. That node
+  // asks again for the rest.
   Bound<std::size_t> tail_page_bytes{4 << 20, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

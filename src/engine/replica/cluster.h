@@ -22,10 +22,12 @@ std::string_view name_of(Role role);
 // What the leader knows about a member.
 struct MemberProgress {
   NodeId id;
-  EntryIndex matched;                       // the last entry known to be durable on the member
-  std::optional<std::int64_t> last_ack_us;  // time since its last response; nullopt = none in this term
-  bool live = false;                        // responded within three election timeouts
-  bool other_directory = false;             // its data directory is not the one in the membership
+  EntryIndex matched;  // the last entry known to be durable on the member
+  // Time since the member last responded to the leader; nullopt if it has not in this term.
+  std::optional<std::int64_t> last_ack_us;
+  bool live = false;  // the member has responded within three election timeouts
+  // True if the member's data directory has another id than the membership lists, so its data was lost.
+  bool other_directory = false;
   // The age of the oldest committed entry that the member lacks, or 0. The leader does not send this field;
   // each node computes it with MemberLag.
   std::int64_t lag_us = 0;
@@ -35,18 +37,18 @@ BOOST_DESCRIBE_STRUCT(MemberProgress, (), (id, matched, last_ack_us, live, other
 // Why a node cannot take part in its cluster.
 enum class Problem : std::uint8_t {
   none,
-  founding,         // waits for the other nodes of the peer list, to found the cluster
-  joining,          // has no data; waits to be added and to receive a snapshot
-  other_directory,  // is listed as a member, but has lost data that it acknowledged
-  removed,          // is no longer a member
-  other_cluster,    // the nodes of its peer list were started with other settings, or recovered by force
-  unreachable,      // has received nothing from the other members since it started
+  founding,         // the node waits for the rest of its peer list, to create a new cluster
+  joining,          // the node has no data, and waits to be added and to receive a snapshot
+  other_directory,  // the node is listed as a member, but has lost data that it acknowledged
+  removed,          // the node is no longer a member of the cluster
+  other_cluster,    // the node's peers have other cluster settings, or were recovered by force without it
+  unreachable,      // the node has received nothing from the other members since it started
   log_in_doubt,     // there is no leader, and a voter may have lost the end of its log
-  disk_stalled,     // its disk does not complete writes
-  disk_full,        // has no space for the snapshot that it needs
-  no_leader,        // has not heard from a leader with a majority for too long
-  behind,           // has not applied what the leader committed
-  stopped,          // has stopped after a failure
+  disk_stalled,     // the node's disk does not complete writes
+  disk_full,        // the node has no disk space for the snapshot that it needs
+  no_leader,        // for too long, the node has not heard from a leader that has a majority
+  behind,           // the node has not applied the entries that the leader has committed
+  stopped,          // the node has stopped after a failure
 };
 BOOST_DESCRIBE_ENUM(Problem, none, founding, joining, other_directory, removed, other_cluster, unreachable,
                     log_in_doubt, disk_stalled, disk_full, no_leader, behind, stopped)
@@ -57,20 +59,23 @@ struct ClusterStatus {
   Role role = Role::follower;
   std::uint64_t term = 0;
   EntryIndex last, committed, purged;
-  EntryIndex leader_last, leader_committed;  // as last reported by the leader
+  // The leader's last log index and commit index, as it last reported them.
+  EntryIndex leader_last, leader_committed;
   Membership membership;
-  // The leader's view of every member. On a follower it is a copy that is `view_age_us` old, or empty.
+  // The replication progress of every member, as the leader sees it. On a follower this is a copy that is
+  // `view_age_us` old, or empty.
   std::vector<MemberProgress> progress;
   std::int64_t view_age_us = 0;
-  // Time since a leader that this node knew of last heard from a majority; nullopt = not since startup.
+  // Time since the last known leader heard from a majority of the voters; nullopt if this node has learned of
+  // no such contact since startup.
   std::optional<std::int64_t> quorum_age_us;
   Problem problem = Problem::none;
-  std::string problem_text;  // for the operator: the cause and the remedy
+  std::string problem_text;  // the cause of `problem` and its remedy, for the operator
   bool loading_snapshot = false;
   std::uint64_t cache_bytes = 0;
   struct Counters {
     std::uint64_t proposals = 0, leader_changes = 0, messages_dropped = 0, snapshots_offered = 0;
-  } counters;  // since startup
+  } counters;  // totals since this node started
 };
 
 // Returns how many entries of the leader's log a member lacks.
@@ -82,8 +87,8 @@ inline std::uint64_t entries_behind(const ClusterStatus& status, const MemberPro
 struct MemberChange {
   enum class Kind : std::uint8_t { add_learner, promote, set_voters, remove };
   Kind kind = Kind::add_learner;
-  std::vector<NodeId> ids;                 // exactly one for add_learner and remove
-  std::string raft_address, http_address;  // add_learner
+  std::vector<NodeId> ids;                 // the nodes to change; exactly one for add_learner and remove
+  std::string raft_address, http_address;  // the new node's addresses; used only for add_learner
   bool force = false;                      // promote a learner although it is behind
 };
 BOOST_DESCRIBE_ENUM(MemberChange::Kind, add_learner, promote, set_voters, remove)
@@ -103,11 +108,11 @@ BOOST_DESCRIBE_STRUCT(MemberChangeResult, (), (code, error))
 class Cluster {
  public:
   virtual ~Cluster() = default;
-  // May be up to 10 ms old.
+  // Returns this node's view of the cluster, which may be up to 10 ms old.
   virtual ClusterStatus status() const = 0;
 
   struct Leader {
-    NodeId id;  // 0 = none is known
+    NodeId id;  // 0 if no leader is known
     std::uint64_t term = 0;
   };
   virtual Leader leader() const = 0;
@@ -122,8 +127,8 @@ class Cluster {
   // runs once another node leads, at once if none can, and after 3 s at the latest.
   virtual void resign(UniqueFunction<void()> done) = 0;
 
-  // Sends a message to Events::on_message of another node, with the guarantees and the result of
-  // peer::Transport::send().
+  // Sends a message to another node, where Events::on_message receives it. It may be lost. Returns false if
+  // it will certainly not arrive; see peer::Transport::send().
   virtual bool send(NodeId to, BytesView message) = 0;
 };
 

@@ -10,15 +10,16 @@
 
 namespace queen::replica {
 
-// Immutable once proposed or received, and shared by the log writer, replication and apply.
+// An entry of the Raft log. It is immutable once proposed or received, and is shared by the threads that
+// write, replicate and apply it.
 struct LogEntry : qlog::StoredEntry {
-  // The proposer's decoded form of `entry`, which may own the data of `messages`. Null if the entry came
-  // from another node or from the disk.
+  // The decoded form of `entry`, kept by the node that proposed it. It may own the bytes to which `messages`
+  // point. Null if the entry came from another node or from the disk.
   std::shared_ptr<const void> decoded;
-  std::uint64_t bytes = 0;               // size with payloads, for batching and flow control
-  std::optional<Membership> membership;  // set for a membership entry
-  // What the entry's records say about the log before them; see qlog::Stamp. Consensus sets it before the
-  // write, and only the log writer reads it.
+  std::uint64_t bytes = 0;               // the entry's size with payloads, for batching and flow control
+  std::optional<Membership> membership;  // set only if the entry changes the cluster's membership
+  // The trailer of each log record of this entry: the previous entry's term and the cluster's secret, which a
+  // repair uses to recognise records. Consensus sets it before the write, and only the log writer reads it.
   mutable qlog::Stamp stamp;
 };
 using EntryPtr = std::shared_ptr<const LogEntry>;

@@ -7,7 +7,7 @@
 namespace queen::replica {
 namespace {
 
-// The most groups that may be written and waiting for the syncer.
+// The most batches of entries (group commits) that may be written and still wait for their fsync.
 constexpr std::size_t kWrittenMax = 2;
 constexpr std::int64_t kBlockedWaitUs = 20'000;
 
@@ -53,7 +53,7 @@ void LogWriter::stop() {
                                  {"syncs", totals_.syncs}});
 }
 
-// Takes consecutive entries up to the group limits, and at least one.
+// Removes the next group commit from the queue: consecutive entries up to GroupLimits, and at least one.
 std::vector<EntryPtr> LogWriter::take_group() {
   std::vector<EntryPtr> group;
   std::uint64_t bytes = 0;
@@ -69,8 +69,8 @@ std::vector<EntryPtr> LogWriter::take_group() {
   return group;
 }
 
-// Schedules the write of the next group. While the sync queue is full, entries accumulate into that group. A
-// write that truncates the log waits until all earlier groups are synced.
+// Schedules the write of the next batch of entries. While too many batches wait for fsync, the write is
+// delayed and the batch grows. A write that truncates the log waits until all earlier batches are synced.
 void LogWriter::wake_writer(Schedule schedule) {
   if (writing_ || to_sync_.size() == kWrittenMax || waiting_.empty() || failed_) return;
   const bool truncates = waiting_.front()->index <= written_;
@@ -85,7 +85,8 @@ void LogWriter::wake_syncer() {
   parts_.syncer.defer([this] { sync_group(); });
 }
 
-// Runs on the writer thread, with `writing_` set.
+// Writes one batch of queued entries and passes it on for fsync. Runs on the writer thread, with `writing_`
+// set.
 void LogWriter::write_group() {
   std::vector<EntryPtr> entries;
   EntryIndex last;
@@ -111,7 +112,8 @@ void LogWriter::write_group() {
   wake_writer();
 }
 
-// `last` is the last entry in the logs.
+// Writes `entries`, after truncating the logs if they replace existing entries. `last` is the last entry in
+// the logs.
 Result<qlog::WrittenGroup> LogWriter::write(const std::vector<EntryPtr>& entries, EntryIndex last) {
   if (const EntryIndex first = entries.front()->index; first <= last) {
     if (auto truncated = parts_.logs.truncate(first); !truncated) return std::move(truncated).error();
@@ -138,7 +140,7 @@ void LogWriter::retry_later(std::vector<EntryPtr> entries, const Error& cause) {
   if (writing_) parts_.writer.post_after(kBlockedWaitUs, [this] { write_group(); });
 }
 
-// Runs on the syncer thread, with `syncing_` set.
+// Syncs the oldest written batch of entries. Runs on the syncer thread, with `syncing_` set.
 void LogWriter::sync_group() {
   Group group;
   {
@@ -146,7 +148,8 @@ void LogWriter::sync_group() {
     if (failed_) return;
     group = std::move(to_sync_.front());
     to_sync_.pop_front();
-    // A deferred task would wait for this one, which is about to block in the sync.
+    // Use post(), because a task scheduled with defer() would wait for the current task, which is about to
+    // block in fsync.
     wake_writer(&Executor::post);
   }
   make_durable(std::move(group));
@@ -176,7 +179,7 @@ void LogWriter::fail(std::string why) {
     const MutexLock lock(mutex_);
     if (std::exchange(failed_, true)) return;
   }
-  // Wake stop(), which may be waiting on either thread.
+  // Post empty tasks to wake stop(), which may be waiting for the writer thread or the syncer thread.
   parts_.writer.post([] {});
   parts_.syncer.post([] {});
   parts_.log.error("log_stopped", {{"reason", why}});

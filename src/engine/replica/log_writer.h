@@ -19,19 +19,21 @@ struct GroupLimits {
   std::uint64_t bytes_max = 4ULL << 20;
 };
 
-// Thread-safe. No callback runs under its lock.
+// Writes and syncs log entries in the background. Thread-safe; no callback runs under its lock.
 class LogWriter {
  public:
   struct Events {
-    // On the syncer thread: these entries are durable. Every entry is reported, in the order of append().
+    // Called on the thread that runs fsync, with entries that have become durable. Every entry is reported,
+    // in the order of append().
     std::function<void(std::vector<EntryPtr>)> on_durable;
     // On the writer thread: the entries from `first` on could not be written, for lack of disk space (full)
     // or file descriptors (busy). They are tried again after a pause, unless the callback calls discard().
     std::function<void(EntryIndex first, const Error& cause)> on_blocked;
-    // A write or fsync has failed. Nothing more is written.
+    // Called when a write or fsync has failed. Nothing more is written.
     std::function<void(Error cause)> on_failed;
   };
-  // The references outlive it, and the executors are stopped between stop() and its destruction.
+  // The dependencies of a LogWriter, which must outlive it. Stop the executors after LogWriter::stop() and
+  // before the LogWriter is destroyed.
   struct Parts {
     qlog::QueueLogs& logs;
     EntryIndex last;  // the last entry in the logs
@@ -43,7 +45,7 @@ class LogWriter {
 
   // Queues an entry. If its index is already in use, the log is first truncated there.
   void append(EntryPtr entry);
-  // Drops the queued entries. Call it only from on_blocked.
+  // Drops the entries that wait to be written. Call it only from the on_blocked callback.
   void discard();
   bool failed() const;
   // Blocks until the queued entries are durable or discarded. Idempotent.
@@ -71,15 +73,15 @@ class LogWriter {
   const Events events_;
   mutable Mutex mutex_;
   std::deque<EntryPtr> waiting_ GUARDED_BY(mutex_);
-  std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // written, and not yet synced
+  std::deque<Group> to_sync_ GUARDED_BY(mutex_);  // batches of entries that are written but not yet synced
   EntryIndex written_ GUARDED_BY(mutex_);
   bool failed_ GUARDED_BY(mutex_) = false, stopped_ GUARDED_BY(mutex_) = false;
-  // Whether a task of the writer, or of the syncer, is running or scheduled.
+  // Whether a task that writes entries, or one that syncs them, is running or scheduled.
   bool writing_ GUARDED_BY(mutex_) = false, syncing_ GUARDED_BY(mutex_) = false;
 
   struct Totals {
     std::uint64_t groups = 0, entries = 0, messages = 0, syncs = 0;
-  } totals_;  // updated only on the syncer thread
+  } totals_;  // statistics that stop() logs; updated only on the syncer thread
 };
 
 }  // namespace queen::replica

@@ -19,19 +19,23 @@ struct Member {
   NodeId id;
   bool voter = true;                       // false: a learner, which replicates but does not vote
   std::string raft_address, http_address;  // host:port
-  // The random id of the member's data directory. A node that shows another one has lost its data.
+  // The random id of the member's data directory. A node that reports a different id has lost its data.
   std::uint64_t directory_id = 0;
   bool operator==(const Member&) const = default;
 };
 
 struct Membership {
-  EntryIndex index;                // of the entry that set it; 0 = this node has no membership yet
-  std::uint64_t cluster_id = 0;    // chosen when the cluster is founded or recovered by force
-  std::uint32_t data_version = 0;  // the highest version that entries may use; every member can read it
-  std::vector<Member> members;     // by ascending id
-  // The secret in the stamps of all later entries, which tells real records from imitations in a payload; see
-  // qlog::Stamp. It is set once, when the data version reaches kKafkaStorageVersion. Never show it to a
-  // client, nor the directory ids, from which the founders derive it.
+  // The index of the log entry that set this membership; 0 if this node has no membership yet.
+  EntryIndex index;
+  // A number that identifies the cluster. It is chosen when the cluster is created or recovered by force.
+  std::uint64_t cluster_id = 0;
+  // The highest version of the data format that log entries may use. Every member can read it.
+  std::uint32_t data_version = 0;
+  std::vector<Member> members;  // sorted by ascending node id
+  // A secret that is written at the end of every later log record, so that a repair can tell real records
+  // from imitations in a payload; see qlog::Stamp. It is set once, when the data version reaches
+  // kKafkaStorageVersion. Never show it to a client, nor the directory ids, from which the cluster's first
+  // members derive it.
   std::uint64_t marker = 0;
   bool operator==(const Membership&) const = default;
 

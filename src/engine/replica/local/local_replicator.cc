@@ -10,8 +10,8 @@ namespace {
 
 // Writes to a full volume fail repeatedly, so only one failure in this many is logged.
 constexpr std::uint64_t kLossesPerLine = 1000;
-// How often a write that lacks file descriptors is retried during shutdown: two seconds in total, which gives
-// closing connections time to free some.
+// How many times a log write that lacks file descriptors is retried during shutdown. That takes two seconds,
+// which gives closing connections time to free some.
 constexpr int kBusyTriesAtStop = 100;
 
 class LocalReplicator final : public Replicator {
@@ -43,7 +43,8 @@ class LocalReplicator final : public Replicator {
     return EntryIndex{next_};
   }
 
-  // The indexes of lost entries are reused only now, when the planner has discarded those entries.
+  // Allows the indexes of entries that could not be written to be reused. The broker calls it once it has
+  // discarded those entries.
   void accept_loss() override {
     const MutexLock lock(mutex_);
     if (lost_from_) next_ = lost_from_->value;
@@ -73,7 +74,7 @@ class LocalReplicator final : public Replicator {
     if (cause.code == Errc::busy && may_retry(cause)) return;
 
     {
-      // The entries after `first` were planned on top of it, so they are lost too.
+      // The entries after `first` were built on the assumption that `first` commits, so they are dropped too.
       const MutexLock lock(mutex_);
       lost_from_ = first;
       writer_.discard();
@@ -86,7 +87,8 @@ class LocalReplicator final : public Replicator {
     events_.on_lost(first, cause);
   }
 
-  // Running out of file descriptors is transient, but must not block a shutdown.
+  // Returns whether to retry a write that lacks file descriptors. Such a shortage is transient, but must not
+  // block a shutdown.
   bool may_retry(const Error& cause) {
     if (busy_waits_++ % kLossesPerLine == 0) log_.warn("log_write_retrying", {{"reason", cause.what}});
     const MutexLock lock(mutex_);

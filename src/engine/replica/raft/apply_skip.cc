@@ -17,7 +17,8 @@ constexpr char kSkipJournalVersion = 1;
 constexpr std::uint64_t kSkipJournalBytesMax = 1ULL << 30;
 constexpr std::uint64_t kSkipReadBytes = 4ULL << 20;
 
-// The end of the log as it is after the rewrite: consecutive entries, beginning with a marker.
+// The new end of the log after an operator has asked to skip entries. The entries are consecutive, and the
+// first is the placeholder (skip marker) of a skipped entry.
 using LogSuffix = std::vector<EntryPtr>;
 
 Error skip_refused(EntryIndex index, std::string_view why) {
@@ -28,7 +29,8 @@ EntryIndex checkpoint_of(const qlog::RecoveryReport& report) {
   return EntryIndex{report.last_index - report.entries_to_replay};
 }
 
-// The entries are encoded as an append message, whose decoder checks that they can be written.
+// Encodes the journal file that saves the new end of the log before the log is rewritten. It uses the format
+// of a Raft append, whose decoder checks that the entries are safe to write.
 Bytes encode_skip_journal(const LogSuffix& suffix) {
   RaftMessage append;
   append.kind = RaftMessage::Kind::append;
@@ -40,7 +42,7 @@ Bytes encode_skip_journal(const LogSuffix& suffix) {
   return out;
 }
 
-// Returns no entries if the journal is damaged.
+// Returns the log entries that encode_skip_journal() saved, or none if the bytes are damaged.
 LogSuffix decode_skip_journal(BytesView bytes) {
   if (bytes.size() <= sizeof(std::uint64_t) || bytes.front() != kSkipJournalVersion) return {};
   ByteReader reader(bytes);
@@ -51,10 +53,11 @@ LogSuffix decode_skip_journal(BytesView bytes) {
   return append != nullptr ? std::move(append->entries) : LogSuffix{};
 }
 
-// Returns no entries if there is no journal.
+// Returns the entries that an interrupted rewrite of the log had saved in its journal file, or none if there
+// is no such file.
 Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::RecoveryReport& report) {
-  // A killed process may have created or removed the journal without syncing the directory. A power loss must
-  // not undo that after this start has acted on it.
+  // Sync the directory, because a killed process may have created or removed the journal file without doing
+  // so. A power loss must not undo that change after this process has acted on it.
   if (auto synced = directory.disk.sync_dir(directory.path + "/raft"); !synced)
     return std::move(synced).error();
 
@@ -71,7 +74,8 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   return Error{Errc::corrupt, fmt::format("{} is damaged or does not match the log", path)};
 }
 
-// Turns the stamp of `entry`, which has `term`, into the stamp of the entry after it.
+// Advances `stamp`, the record trailer with the previous entry's term and the cluster's secret, past `entry`
+// of `term`, so that it is right for the next entry.
 void pass_entry(qlog::Stamp& stamp, std::uint64_t term, BytesView entry) {
   stamp.previous_term = term;
   if (const auto bytes = machine::membership_in(entry))
@@ -79,7 +83,7 @@ void pass_entry(qlog::Stamp& stamp, std::uint64_t term, BytesView entry) {
 }
 
 // Replaces the end of the log by `suffix`. It can be repeated after a crash at any step, because the journal
-// is removed last.
+// file with a copy of `suffix` is removed last.
 Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, const store::View& store,
                       qlog::QueueLogs& logs) {
   qlog::Stamp stamp{applied_term_at(store, checkpoint_of(logs.recovery())),
@@ -104,8 +108,9 @@ Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, c
   return directory.disk.sync_dir(directory.path + "/raft");
 }
 
-// Refuses to skip an entry that this node cannot decode. Apply does no I/O, so any other failure happens on
-// every node, but an entry that only this node cannot decode may have been applied elsewhere.
+// Decodes an entry that the operator wants to skip, and refuses the skip if decoding fails. Applying an entry
+// does no I/O, so any other failure happens on every node, but an entry that only this node cannot decode may
+// have been applied elsewhere.
 Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
   auto decoded = machine::decode_entry(entry.entry);
   if (decoded) return decoded;
@@ -115,7 +120,8 @@ Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
                                   decoded.error().what));
 }
 
-// Checks that the entry of `skip` may be skipped. Returns its term, or 0 if this node has not received it.
+// Checks that the log entry that the operator named in `skip` may be skipped. Returns its term, or 0 if this
+// node has not received it.
 Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& skip, const store::View& store,
                                  qlog::QueueLogs& logs) {
   if (skip.index <= checkpoint_of(logs.recovery())) {
@@ -144,12 +150,12 @@ Result<std::uint64_t> check_skip(RaftDirectory& directory, const EntryToSkip& sk
   return read->front().term;
 }
 
-// For each term, the first entry to skip.
+// For each Raft term, the first log entry that the operator has asked to skip.
 using SkipsByTerm = std::map<std::uint64_t, EntryIndex>;
 
-// Returns the skip marker for `entry`, or null if the entry is kept. The entries with commands that follow a
-// skipped entry in its term are replaced too, because the leader planned them on top of it. None of them was
-// acknowledged, because the leader stopped at the skipped entry.
+// Returns the placeholder (skip marker) that replaces `entry`, or null if the entry is kept. The entries with
+// commands that follow a skipped entry in its term are replaced too, because the leader built them on its
+// effects. None of them was acknowledged, because the leader stopped at the skipped entry.
 Result<EntryPtr> marker_for(RaftDirectory& directory, const qlog::StoredEntry& entry,
                             const SkipsByTerm& skips) {
   const auto first = skips.find(entry.term);
@@ -171,7 +177,8 @@ Error suffix_too_large(const LogSuffix& suffix) {
       fmt::format("is followed by more than {} bytes of entries: replace this node", kSkipJournalBytesMax));
 }
 
-// Returns no entries if there is nothing to replace.
+// Returns the log from the first entry to skip on, with each skipped entry replaced by a placeholder. The
+// result is empty if there is nothing to replace.
 Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& skips, qlog::QueueLogs& logs) {
   LogSuffix suffix;
   std::uint64_t bytes = 0;
@@ -193,7 +200,8 @@ Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& sk
   return suffix;
 }
 
-// Checks the setting and writes the journal. Returns no entries if there is nothing to replace.
+// Checks the entries named in QUEEN_RAFT_APPLY_SKIP, builds the new end of the log, saves it in the journal
+// file and returns it. The result is empty if there is nothing to replace.
 Result<LogSuffix> begin_skip(RaftDirectory& directory, const store::View& store, qlog::QueueLogs& logs) {
   SkipsByTerm skips;
   for (const EntryToSkip& skip : directory.settings.apply_skip) {

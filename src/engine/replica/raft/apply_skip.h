@@ -13,13 +13,14 @@ namespace queen::replica {
 
 enum class LogRewritten : bool { no, yes };
 
-// Finishes a rewrite that a crash interrupted, or else replaces the entries of RaftSettings::apply_skip and
-// the later entries with commands in their terms. `store` is as of the checkpoint, and `logs` were just
-// opened. After `yes`, which is durable, open the logs again and repeat the call. Errors: invalid (the skip
-// is refused; nothing was changed), corrupt, full, unavailable.
+// Rewrites the log so that the entries named in RaftSettings::apply_skip, and the later entries with commands
+// in the same terms, become placeholders. If a crash interrupted such a rewrite, finishes that instead.
+// `store` is as of the checkpoint, and `logs` were just opened. After `yes`, which is durable, open the logs
+// again and repeat the call. Errors: invalid (the skip is refused; nothing was changed), corrupt, full,
+// unavailable.
 Result<LogRewritten> skip_entries(RaftDirectory directory, const store::View& store, qlog::QueueLogs& logs);
 
-// The file that exists while a rewrite is unfinished.
+// Returns the path of the journal file, which exists while skip_entries() is rewriting the log.
 std::string skip_journal_path(const std::string& directory);
 
 }  // namespace queen::replica

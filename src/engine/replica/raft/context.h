@@ -12,7 +12,8 @@
 
 namespace queen::replica {
 
-// The replicator owns everything referenced here. The parts run on the Raft thread unless they say otherwise.
+// The objects that the components of a Raft replica share. The replicator owns everything referenced here.
+// The components run on the Raft thread unless they say otherwise.
 struct RaftContext {
   const RaftSettings& settings;
   Executor& thread;
@@ -20,9 +21,11 @@ struct RaftContext {
   PeerLinks& links;
   Logger log;
   std::unique_ptr<Consensus> consensus = nullptr;  // replaced once, when the cluster is founded
-  // On the leader: the volume of a voter is above its disk limit, so nothing is kept for a learner.
+  // On the leader, true while a voter's disk usage is above its limit. Fewer log entries are then kept for
+  // learners that lag; see PeerTracker::purge_floor().
   bool voter_lacks_space = false;
-  LearnerHold learner_hold{};  // measures this node's own volume
+  // Limits the log entries that are kept for learners, by the free space on this node's own volume.
+  LearnerHold learner_hold{};
 
   NodeId self() const { return settings.self; }
   const Membership& membership() const { return consensus->membership(); }

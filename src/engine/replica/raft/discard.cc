@@ -38,7 +38,8 @@ Status request_discard(disk::Disk& disk, const std::string& directory) {
 Status discard_if_requested(RaftDirectory directory, Random& random) {
   disk::Disk& disk = directory.disk;
   const std::string marker = discard_marker_path(directory.path);
-  // A killed process may have created or removed the marker without syncing the directory.
+  // Sync the directory, because a killed process may have created or removed the file that requests the
+  // discard without doing so.
   if (auto synced = disk.sync_dir(directory.path + "/raft"); !synced)
     return synced.error().code == Errc::not_found ? Status() : synced;
   const auto requested = disk.exists(marker);

@@ -6,11 +6,11 @@
 
 namespace queen::replica {
 
-// Returns the bytes that discarding frees. Errors: unavailable.
+// Returns the disk space that deleting this replica's store and logs would free. Errors: unavailable.
 Result<std::uint64_t> discardable_bytes(disk::Disk& disk, const std::string& directory);
 
-// Makes the next start discard the data. Durable on return. After an error the next start may still do so,
-// and the node must stop.
+// Makes the next start delete this replica's store and logs. Durable on return. After an error the next start
+// may still delete them, and the node must stop.
 Status request_discard(disk::Disk& disk, const std::string& directory);
 
 // Call at startup, with the data directory locked and before the store is opened. If request_discard() was

@@ -35,9 +35,9 @@ bool Fitness::left_behind() const {
   return view && view->view.commit > parts_.context.consensus->status().durable;
 }
 
-// On the leader, counts the voters that have space, and transfers the role if this node has `trouble`. Writes
-// must be refused when a majority lacks space: a leader with a larger volume would otherwise fill the others
-// to the last byte, and then not even deletions could commit.
+// On the leader, counts the voters that are below their disk limit, and transfers leadership if `trouble`
+// shows a faulty or full disk on this node. Writes must be refused when a majority lacks space: a leader with
+// a larger volume would otherwise fill the others to the last byte, and then not even deletions could commit.
 void Fitness::lead(Trouble trouble, std::string_view reason) {
   RaftContext& context = parts_.context;
   const auto has_space = [this](const Member& member) {
@@ -47,9 +47,9 @@ void Fitness::lead(Trouble trouble, std::string_view reason) {
   majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
   context.voter_lacks_space = trouble.volume_full || std::cmp_less(with_space, context.membership().voters());
 
-  // A member without a recent report of trouble counts as fit. That holds only after this leader has listened
-  // for an election timeout: a new leader has had no reports yet, and during a pause the reports have
-  // expired.
+  // A member counts as healthy unless it has recently reported a disk problem. That is reliable only after
+  // this leader has listened for an election timeout: a new leader has had no reports yet, and if its process
+  // was paused, the reports have expired.
   const std::int64_t listened_us = std::min(parts_.leadership.led_for_us(), context.now_us() - resumed_us_);
   if (trouble != Trouble{} && listened_us >= context.settings.election_us)
     parts_.leadership.transfer_to_fitter(trouble, reason);

@@ -15,7 +15,7 @@ inline constexpr std::int64_t kStalledDiskUs = 3'000'000;
 
 class Fitness {
  public:
-  // The references outlive it.
+  // The dependencies of Fitness, which must outlive it.
   struct Parts {
     RaftContext& context;
     const PeerTracker& peers;
@@ -27,9 +27,9 @@ class Fitness {
   };
   explicit Fitness(const Parts& parts) : parts_(parts) {}
 
-  // Call it every tick.
+  // Checks this node's disk once per heartbeat interval, and acts on any problem. Call it every Raft tick.
   void tick();
-  // Returns true while this node's log has stalled and the others commit without it.
+  // Returns true while a write to this node's log hangs and the other nodes commit without it.
   bool left_behind() const;
   // On the leader, returns true while no majority of the voters is below its disk limit. Thread-safe.
   bool majority_lacks_space() const { return majority_lacks_space_.load(std::memory_order_relaxed); }
@@ -39,7 +39,8 @@ class Fitness {
 
   const Parts parts_;
   std::int64_t next_check_us_ = 0;
-  std::int64_t resumed_us_ = 0;  // when this node last ran again after a pause of an election timeout
+  // When this process last resumed after not running for an election timeout or longer.
+  std::int64_t resumed_us_ = 0;
   std::atomic<bool> majority_lacks_space_{false};
 };
 

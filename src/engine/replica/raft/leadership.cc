@@ -9,7 +9,8 @@ Error not_leading() {
   return {Errc::unavailable, "this node is not the leader"};
 }
 
-constexpr std::uint64_t kPreferredLagMax = 64;  // entries
+// The most log entries that the preferred leader may lack when leadership is transferred to it.
+constexpr std::uint64_t kPreferredLagMax = 64;
 constexpr std::int64_t kPreferredSilenceMaxUs = 1'000'000;
 constexpr std::int64_t kAfterHandOverUs = 60'000'000;
 constexpr std::int64_t kAttemptIntervalUs = 10'000'000, kAttemptIntervalMaxUs = 640'000'000;
@@ -46,8 +47,8 @@ void Leadership::submit() {
   }
 
   proposals_ += entries.size();
-  // Consensus refuses the entries only if this node has just lost its role. They then never commit, which the
-  // owner learns from the terms of the entries that are delivered at their indexes.
+  // The result is ignored: Consensus refuses the entries only if this node has just lost leadership. They
+  // then never commit, which the broker learns when entries of another term commit at their indexes.
   if (!entries.empty()) context_.consensus->propose(entries);
 
   if (!reads_waiting()) return;
@@ -129,8 +130,8 @@ bool Leadership::transfer_among(const std::function<bool(const MemberProgress&)>
   if (voters.empty()) return false;
   if (context_.now_us() < transfer_.next_try_us) return true;
 
-  // Prefer a voter that responds now to one that did a moment ago, and do not try the same one twice in a
-  // row.
+  // Rank the voters that could take over leadership. Prefer one that has responded within two heartbeats, and
+  // avoid the target of the previous attempt.
   const auto merit = [this](const MemberProgress& member) {
     const bool responsive = *member.last_ack_us <= 2 * context_.settings.heartbeat_us;
     return std::tuple(responsive, member.id != transfer_.target, peers_.trouble_of(member.id) == Trouble{},
@@ -165,7 +166,8 @@ std::optional<NodeId> PreferredLeader::next_transfer(const Leading& leading, std
       member->matched.value + kPreferredLagMax < leading.last.value)
     return std::nullopt;
 
-  // A transfer that fails stops writes for an election timeout, so it is repeated ever more rarely.
+  // A leadership transfer that fails stops writes for an election timeout, so the pause between attempts
+  // doubles after each failure.
   const bool failed_before = std::exchange(attempt_term_, leading.term) == leading.term;
   interval_us_ = failed_before ? std::min(2 * interval_us_, kAttemptIntervalMaxUs) : kAttemptIntervalUs;
   next_attempt_us_ = now_us + interval_us_;

@@ -14,15 +14,17 @@
 
 namespace queen::replica {
 
+// The leader's handling of proposals, reads and leadership transfers. Use it on the Raft thread; only
 // enqueue() and next_index() are thread-safe.
 class Leadership {
  public:
-  // The references outlive it.
+  // `context` and `peers` must outlive this object.
   Leadership(RaftContext& context, const PeerTracker& peers,
              std::function<void(std::optional<Epoch>)> on_epoch)
       : context_(context), peers_(peers), on_epoch_(std::move(on_epoch)) {}
 
-  // See Replicator::propose(). `first` is set if the queue was empty, so that submit() must be scheduled.
+  // The result of enqueue(), which implements Replicator::propose(): the index that the entry got, and
+  // whether it is the first in the queue, in which case the caller must schedule submit().
   struct Enqueued {
     EntryIndex index;
     bool first = false;
@@ -30,12 +32,14 @@ class Leadership {
   Result<Enqueued> enqueue(std::shared_ptr<LogEntry> entry, Epoch epoch);
   EntryIndex next_index() const;
 
-  // Passes the queued proposals and reads to Consensus. Call it before every flush.
+  // Passes the queued proposals and read confirmations to Consensus. Call it before every Consensus::flush().
   void submit();
-  // Notices when this node gains or loses leadership, and begins an epoch once the owner has applied the
-  // whole log. Call it after every flush. Returns true if this node has just been elected.
+  // Notices when this node gains or loses leadership, and begins to accept proposals (an epoch) once
+  // `applied` has reached the end of the log. Call it after every Consensus::flush(). Returns true if this
+  // node has just been elected.
   bool update(EntryIndex applied);
-  // Ends the epoch and returns the index of the next entry. A new epoch begins once the whole log is applied.
+  // Stops accepting proposals, and returns the index of the next entry. Proposals are accepted again, in a
+  // new epoch, once the whole log is applied.
   EntryIndex end_epoch();
   bool proposing() const {
     const MutexLock lock(mutex_);
@@ -44,21 +48,25 @@ class Leadership {
   std::int64_t led_for_us() const { return context_.now_us() - elected_us_; }
   std::uint64_t proposals() const { return proposals_; }
 
-  // See Replicator::confirm_leadership().
+  // Calls `done` once a majority has confirmed that this node still leads in `term`, or with an error if it
+  // does not. See Replicator::confirm_leadership().
   void confirm(std::uint64_t term, UniqueFunction<void(Status)> done);
   void on_read_confirmed(std::uint64_t round);
-  // True if submit() has reads to pass on.
+  // Returns true if reads wait for a confirmation of leadership, and submit() can start the heartbeat round
+  // for them.
   bool reads_waiting() const { return reads_.in_round.empty() && !reads_.waiting.empty(); }
 
-  // Starts a transfer to the live voter with the longest log that is not stopping. Does nothing during a
-  // transfer or shortly after a failed one, so that writes go on in between. Returns false if there is no
-  // such voter.
+  // Starts to transfer leadership to the live voter with the longest log that is not stopping. Does nothing
+  // during a transfer or shortly after a failed one, so that writes go on in between. Returns false if there
+  // is no such voter.
   bool transfer(std::string_view reason);
-  // Like transfer(), but only to a voter that is up to date and whose own trouble is less than `trouble`.
+  // Starts to transfer leadership to a live voter that is up to date and whose disk problems, if any, are
+  // less severe than this node's `trouble`.
   void transfer_to_fitter(Trouble trouble, std::string_view reason);
-  // Starts a transfer to `target`, which is another voter.
+  // Starts to transfer leadership to `target`, which is another voter.
   void transfer_to(NodeId target, std::string_view reason);
-  // Ends the epoch and fails all reads. This node leads again only after an update().
+  // Stops accepting proposals, and fails the reads that wait for a confirmation of leadership. This node
+  // leads again only after an update().
   void step_down();
 
  private:
@@ -76,7 +84,8 @@ class Leadership {
   std::uint64_t term_ = 0;  // the term in which this node leads; 0 = it does not lead
   std::uint64_t epochs_ = 0, proposals_ = 0;
   std::int64_t elected_us_ = 0;
-  // Reads that arrive during a round share the next one.
+  // The reads that wait for a round of heartbeats to confirm this node's leadership. Those that arrive during
+  // a round share the next round.
   struct Reads {
     std::vector<UniqueFunction<void(Status)>> in_round, waiting;
     std::uint64_t round = 0;
@@ -103,9 +112,10 @@ class PreferredLeader {
     EntryIndex last;
     const Membership& membership;
     const std::vector<MemberProgress>& progress;
-    std::optional<NodeId> preferred{};  // see RaftSettings::preferred_leader
+    // The node that should lead, if RaftSettings::preferred_leader overrides the default choice.
+    std::optional<NodeId> preferred{};
   };
-  // Returns the voter to which the leader should transfer its role now, and counts that as an attempt.
+  // Returns the voter to which leadership should be transferred now, if any, and delays the next attempt.
   std::optional<NodeId> next_transfer(const Leading& leading, std::int64_t now_us);
 
  private:

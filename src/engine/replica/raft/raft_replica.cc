@@ -67,7 +67,9 @@ RaftReplica::RaftReplica(const Parts& parts)
       }) {
   context_.links.set_membership(context_.membership());
   peers_.on_membership();
-  status_.term = context_.consensus->status().term;  // no event may be delivered yet
+  // Set the term first, so that publish_status() sees no change of term and does not call on_leader before
+  // the replicator has started.
+  status_.term = context_.consensus->status().term;
   publish_status();
 }
 
@@ -99,7 +101,7 @@ RaftLog::Events RaftReplica::log_events() {
           .on_failed = [this](const Error& cause) { fail(cause); }};
 }
 
-// Posts one flush, which then covers all events that are already queued on the Raft thread.
+// Schedules one call of flush(), which then handles all events that are already queued on the Raft thread.
 void RaftReplica::schedule_flush() {
   if (std::exchange(flush_scheduled_, true)) return;
   context_.thread.post([this] {
@@ -124,8 +126,8 @@ void RaftReplica::flush() {
 void RaftReplica::tick() {
   if (halted_) return;
   context_.thread.post_after(kTickUs, [this] { tick(); });
-  // The parts read Consensus::status(), which is current only after a flush, so there is one before their
-  // tick too.
+  // Flush between the tick of Consensus and tick_parts(), because the other components read
+  // Consensus::status(), which is current only after a flush.
   context_.consensus->tick();
   flush();
   if (halted_) return;
@@ -168,9 +170,9 @@ bool RaftReplica::has_other_directory() const {
   return self != nullptr && self->directory_id != state_.directory_id;
 }
 
-// Handles a message for a directory that this node no longer has. A heartbeat is answered with the new
-// directory id, so that the leader readmits this node. A vote request gets an abstention, because a candidate
-// may need a response from every voter; see doubt.h. Everything else is ignored.
+// Handles a message that is addressed to a data directory that this node has lost. A heartbeat is answered
+// with the new directory id, so that the leader readmits this node. A vote request gets an abstention,
+// because a candidate may need a response from every voter; see doubt.h. Everything else is ignored.
 void RaftReplica::receive_for_other_directory(NodeId from, PeerMessage& message) {
   using enum RaftMessage::Kind;
   auto* raft = std::get_if<RaftMessage>(&message.body);
@@ -193,7 +195,9 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);
   } else if (discovery_.founding()) {
-    return;  // the others may have a leader already; it will repeat what is dropped here
+    // Drop other messages until this node has written entry 1. If the cluster already has a leader, it will
+    // send them again.
+    return;
   } else if (auto* raft = std::get_if<RaftMessage>(&body)) {
     receive_raft(*raft);
   } else if (const auto* offer = std::get_if<SnapshotOffer>(&body)) {
@@ -211,9 +215,9 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
 
 void RaftReplica::receive_raft(RaftMessage& message) {
   context_.consensus->set_abstains(has_other_directory());
-  // A readmitted member may still have an old log. Clearing the hint of its rejection makes the leader send a
-  // snapshot instead of continuing that log, whose acknowledgments would be dropped as those of its
-  // predecessor.
+  // A member that was readmitted after losing data may still have an old log. Clear the hint in its rejection
+  // of where that log ends, so that the leader sends a snapshot instead of continuing the log.
+  // Acknowledgments from before the readmitting entry would be dropped by is_from_predecessor().
   if (message.kind == RaftMessage::Kind::append_response && message.reject &&
       message.reject_hint < peers_.added(message.from).value)
     message.reject_hint = message.log_term = 0;
@@ -235,8 +239,9 @@ void RaftReplica::receive_raft(RaftMessage& message) {
                      message.from.value, message.term, context_.consensus->status().commit.value)});
 }
 
-// The leader knows of entries that this directory lacks, so it was restored from an old copy. It takes a new
-// id, so that no later leader counts on what the member had acknowledged.
+// Called when this node lacks entries that it has acknowledged, which means that its data directory was
+// restored from an old copy. The directory gets a new id, so that no later leader counts on the earlier
+// acknowledgments.
 void RaftReplica::on_entries_lost() {
   context_.log.error("other_directory", {{"reason", "this node lacks entries that it acknowledged"}});
   state_.directory_id = context_.random.next() | 1;
@@ -263,7 +268,7 @@ bool RaftReplica::save(const HardState& state) {
   state_.hard = state;
   Status saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
   if (!saved && saved.error().code == Errc::full) {
-    events_.on_volume_full();  // the owner frees the disk space that it keeps in reserve
+    events_.on_volume_full();  // makes the broker release its reserve of disk space
     saved = save_state(parts_.raft.disk, parts_.raft.directory, state_);
   }
   if (!saved)
@@ -275,8 +280,9 @@ EntryPtr RaftReplica::make_blank(EntryIndex index, std::uint64_t term) {
   return make_blank_entry(index, term, context_.thread.clock().wall_us());
 }
 
-// A request is addressed to the member's directory id. A response is not, because this node's membership may
-// be out of date, and the node that asked must get it.
+// Sends a Raft message. A request names the receiver's data directory id, so that a node that has lost its
+// data ignores it. A response names none, because this node's membership may be out of date, and the node
+// that asked must get the response.
 void RaftReplica::send(const RaftMessage& message) {
   const Member* member = is_response(message.kind) ? nullptr : context_.membership().find(message.to);
   context_.links.send(message.to, message, member == nullptr ? 0 : member->directory_id);
@@ -301,7 +307,8 @@ void RaftReplica::on_durable(std::uint64_t number) {
 void RaftReplica::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership) return;
-  // Nothing is acknowledged in term 1, so a doubt that comes only from a torn first entry is dropped.
+  // No write is acknowledged in term 1, so if recovery truncated only entries of that term (a torn entry 1),
+  // forget that entries may have been lost.
   const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
   const HardState state{.term = std::max<std::uint64_t>(state_.hard.term, 1),
                         .vote = state_.hard.vote,
@@ -329,8 +336,8 @@ void RaftReplica::on_founded() {
   flush();
 }
 
-// Makes the next start install a fetched snapshot. The replica halts first: that start replaces the log, so
-// any entry that it acknowledged from here on would be lost.
+// Makes the next start install a downloaded snapshot. The replica halts first, because the installation
+// replaces the log, and any entry that the replica acknowledged from now on would be lost.
 void RaftReplica::install(const SnapshotOffer& offer) {
   if (halted_) return;
   halt();
@@ -341,9 +348,10 @@ void RaftReplica::install(const SnapshotOffer& offer) {
   context_.settings.on_snapshot_staged();
 }
 
-// Called when a snapshot does not fit beside this node's data. The data can be discarded, because the others
-// have every committed entry. But the node then gets a new directory id, and only a majority without it can
-// readmit it. So it discards only if such a majority is live and the snapshot would then fit.
+// Called when a snapshot does not fit on the disk beside this node's data. That data can be deleted, because
+// the other nodes have every committed entry. But the node then gets a new directory id, and only a majority
+// without it can readmit it. So the data is deleted only if such a majority is live and the snapshot would
+// then fit.
 void RaftReplica::make_space_for(const SnapshotOffer& offer) {
   if (halted_) return;
   const RaftParts& raft = parts_.raft;
@@ -370,7 +378,7 @@ void RaftReplica::make_space_for(const SnapshotOffer& offer) {
 
   context_.log.warn("data_discard", {{"snapshot_bytes", offer.bytes}, {"free_bytes", volume->free_bytes}});
   halt();
-  events_.on_volume_full();  // the owner frees the disk space that it keeps in reserve
+  events_.on_volume_full();  // makes the broker release its reserve of disk space
   if (auto requested = request_discard(raft.disk, raft.directory); !requested)
     return events_.on_stopped(requested.error());
   context_.settings.on_snapshot_staged();
@@ -408,8 +416,9 @@ void RaftReplica::resign(UniqueFunction<void()> done) {
   if (halted_) check_resignation();
 }
 
-// Followers hear only from the leader. The leader therefore announces that it is draining for as long as any
-// follower is, which keeps the other followers in the cluster too.
+// Followers hear only from the leader. So while any follower is still finishing its requests before a
+// shutdown (draining), the leader announces that it is draining too, which keeps the other stopping followers
+// in the cluster.
 bool RaftReplica::others_draining() {
   const bool draining = !halted_ && peers_.any_draining();
   context_.links.set_phase(draining && context_.consensus->status().leads ? Phase::draining : Phase::drained);
@@ -436,8 +445,8 @@ void RaftReplica::check_resignation() {
   for (auto& done : std::exchange(resignation_->waiting, {})) done();
 }
 
-// Transfers leadership to the group's preferred leader. It does so only within an epoch, when no other
-// transfer is running and the membership is not changing.
+// Transfers leadership to the node that should lead this Raft group. It acts only while this leader accepts
+// proposals, so never during another transfer or a membership change.
 void RaftReplica::check_preferred_leader() {
   if (context_.settings.groups == 1 || resignation_ || !leadership_.proposing()) return;
   const LeaderView view = peers_.own_view();
@@ -482,7 +491,8 @@ std::pair<Problem, std::string> RaftReplica::problem() const {
   return found;
 }
 
-// Returns a text for the operator if voters in doubt may be the reason that there is no leader.
+// Returns a text for the operator if there is no leader and a voter may have lost acknowledged entries, in
+// which case an election needs every voter.
 std::optional<std::string> RaftReplica::describe_doubts() const {
   const auto status = context_.consensus->status();
   if (status.leads || peers_.leader_silence_us() < 3 * context_.settings.election_us) return std::nullopt;
@@ -513,8 +523,9 @@ Role RaftReplica::role_of(const Consensus::Status& status, Problem problem) cons
   return peers_.leader().value == 0 ? Role::candidate : Role::follower;
 }
 
-// Publishes the leader, to which commands are forwarded. A node that has no data or was removed publishes
-// none, because it could not apply the entries of its commands and so could never respond.
+// Makes the leader's id available to other threads, which forward client commands to it. A node that has no
+// data or was removed reports no leader, because it could not apply the resulting entries and so could never
+// respond to its clients.
 void RaftReplica::publish_leader() {
   const auto status = context_.consensus->status();
   const NodeId leader =

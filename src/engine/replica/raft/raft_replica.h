@@ -44,7 +44,7 @@ namespace queen::replica {
 // Use it on the Raft thread, except where noted.
 class RaftReplica final : private ConsensusHost {
  public:
-  // The references outlive it.
+  // The dependencies of a RaftReplica, which must outlive it.
   struct Parts {
     Host& host;
     RaftParts& raft;
@@ -58,7 +58,7 @@ class RaftReplica final : private ConsensusHost {
   };
   explicit RaftReplica(const Parts& parts);
 
-  // Runs every kTickUs from the first call on.
+  // Runs the replica's periodic work. Call it once; it then reschedules itself every kTickUs.
   void tick();
   void receive(NodeId from, PeerMessage message);
   void on_unreachable(NodeId member);
@@ -66,22 +66,25 @@ class RaftReplica final : private ConsensusHost {
     offers_.on_progress(member);
     peers_.on_snapshot_progress(member);
   }
-  // A message of another cluster was refused. `as_member`: that cluster lists this node as its member.
+  // Call it when a message from a node of another cluster was refused. `as_member` is true if that cluster
+  // lists this node as its member.
   void on_other_cluster(NodeId from, bool as_member);
-  // Acts on all events since the last call, in the order that is described above.
+  // Saves the term and the vote, starts log writes, sends messages and delivers committed entries, as the
+  // events since the last call require.
   void flush();
 
-  // See Replicator and Cluster.
+  // These three functions implement the methods of the same names in Replicator and Cluster.
   void confirm_leadership(std::uint64_t term, UniqueFunction<void(Status)> done);
   void change_members(MemberChange change, std::int64_t deadline_mono_us, ChangeRequests::Done done);
   void resign(UniqueFunction<void()> done);
-  // Announces that this node has finished its requests. Returns true while another stopping node still needs
-  // it for a majority.
+  // During shutdown, announces that this node has finished its client requests. Returns true while another
+  // stopping node still needs this one for a majority.
   bool others_draining();
-  // Stops taking part in the cluster, permanently, and completes all calls.
+  // Stops taking part in the cluster, permanently, and runs the callbacks of all pending reads, membership
+  // changes and resignations.
   void halt();
 
-  // Thread-safe.
+  // The remaining public methods are thread-safe.
   Leadership& leadership() { return leadership_; }
   RaftLog& log() { return log_; }
   TailRepair& tail_repair() { return tail_repair_; }
@@ -91,7 +94,7 @@ class RaftReplica final : private ConsensusHost {
   std::int64_t clock_limit_us() const;
 
  private:
-  // ConsensusHost.
+  // The following methods implement ConsensusHost.
   bool save(const HardState& state) override;
   EntryPtr make_blank(EntryIndex index, std::uint64_t term) override;
   void write(std::uint64_t number, std::vector<EntryPtr> entries) override {
@@ -152,7 +155,9 @@ class RaftReplica final : private ConsensusHost {
   bool flush_scheduled_ = false, halted_ = false;
   std::int64_t next_view_us_ = 0;
   struct NoSpace {
-    EntryIndex commit;  // the problem is reported until the commit index moves on from here
+    // The commit index when a snapshot did not fit on the disk. The problem is reported until that index
+    // changes.
+    EntryIndex commit;
     std::string text;
   };
   std::optional<NoSpace> no_space_;

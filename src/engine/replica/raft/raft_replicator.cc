@@ -145,7 +145,8 @@ class RaftReplicator final : public Replicator, private Cluster {
     return true;
   }
 
-  // Runs on a transport thread, so that decoding a large message does not delay the Raft thread.
+  // Handles a message from another node. Runs on a transport thread, so that decoding a large message does
+  // not delay the Raft thread.
   Status on_message(NodeId from, Bytes bytes) {
     const auto shared = std::make_shared<const Bytes>(std::move(bytes));
     auto message = decode_peer_message(shared);
@@ -156,8 +157,8 @@ class RaftReplicator final : public Replicator, private Cluster {
       thread_->post([this, from, as_member = message->to_directory != 0] {
         replica_.on_other_cluster(from, as_member);
       });
-      // Reply to the probe of another cluster. Its sender refuses the reply in turn, and so learns that the
-      // clusters differ.
+      // Reply to a probe from a node of another cluster. That node refuses the reply in turn, and so learns
+      // that the clusters differ.
       if (message->cluster_id != 0 && std::holds_alternative<Probe>(message->body))
         links_.send(from, ReplicaInfo{});
       return accepted;

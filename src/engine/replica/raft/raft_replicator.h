@@ -13,24 +13,27 @@
 
 namespace queen::replica {
 
-// What the Raft replicator needs beyond Host. The references outlive the replicator.
+// The dependencies of the Raft replicator that a single node's replicator lacks. The referenced objects must
+// outlive the replicator.
 struct RaftParts {
   const RaftSettings& settings;
   RecoveredRaft recovered;
   disk::Disk& disk;
   std::string directory;
-  Executors& executors;  // used only during make_raft_replicator()
-  // The source of the executors of Host, so that Raft shares threads with them. Used only during
-  // make_raft_replicator().
+  Executors& executors;  // creates executors; used only during make_raft_replicator()
+  // The factory that made the log's writer and syncer executors, so that Raft can share threads with them.
+  // Used only during make_raft_replicator().
   Executors& stages;
   Random& random;
   SnapshotStorage& snapshot_storage;
-  EntryIndex applied;                      // at startup
+  EntryIndex applied;                      // the last entry that the store has applied at startup
   std::function<EntryIndex()> checkpoint;  // returns the index of the last durable checkpoint; thread-safe
-  // The next three functions are thread-safe too.
+  // Returns the term of an applied entry. This function, `trouble` and `room_pct` are thread-safe.
   std::function<std::uint64_t(EntryIndex)> applied_term_at;
-  std::function<Trouble()> trouble;  // what the owner knows to be wrong with the disk
-  std::function<double()> room_pct;  // the percentage of the volume that is left below the disk limit, or 0
+  std::function<Trouble()> trouble;  // returns the disk problems that the broker has detected
+  // Returns the percentage of the volume that can still be filled before the disk usage limit is reached, or
+  // 0.
+  std::function<double()> room_pct;
   CrashPoints* crash_points = nullptr;
 };
 

@@ -54,7 +54,8 @@ Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View&
   });
   if (!read) return std::move(read).error();
 
-  // Entry 1 is committed even without a checkpoint, because every founder writes the same one.
+  // Entry 1 counts as committed even without a checkpoint, because all initial members of a cluster write the
+  // same entry 1.
   if (log.checkpoint.value == 0 && !log.memberships.empty()) {
     log.membership = log.memberships.front();
     log.memberships.erase(log.memberships.begin());
@@ -134,7 +135,8 @@ Membership sole_voter_membership(const RaftSettings& settings, const SavedState&
   return next;
 }
 
-// Says what a forced recovery of this node gives up, as far as its cuts can be read.
+// Returns a text for the operator that says which entries are lost by forcing this node to be the only voter.
+// It includes those that recovery has truncated from the log, as far as their saved copies can be read.
 std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& raft) {
   const std::uint64_t kept = raft.log.last.value;
   std::string text = fmt::format(
@@ -164,7 +166,7 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
 
 // Appends a membership entry that makes this node the only voter. state.json is saved first, and names that
 // entry as committed. After a crash in between, the log lacks the entry, so the node refuses to start unless
-// the setting is still on, and then repeats the recovery.
+// QUEEN_RAFT_FORCE_RECOVER is still set, and then repeats the recovery.
 Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueLogs& logs, Clock& clock) {
   const NodeId self = directory.settings.self;
   if (raft.log.last.value == 0) return forced_recovery_refused("this node has no data; use a node that has");
@@ -213,8 +215,9 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
                                             directory.path, (*loaded)->node.value, self.value)};
   if (*loaded) return **loaded;
 
-  // This error is not `corrupt`, whose usual remedy is to empty the directory. It may hold the only copy of a
-  // single node's data, while the other members are empty and have elected a leader.
+  // Refuse a directory that has data but no Raft state with `invalid`, because the usual remedy for `corrupt`
+  // is to empty the directory. It may hold the only copy of a single node's data, while the other members are
+  // empty and have elected a leader.
   if (has_data == HasData::yes)
     return Error{
         Errc::invalid,
@@ -248,8 +251,9 @@ qlog::Options member_log_options(const RaftDirectory& directory, SavedState& sta
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
   options.may_cut_synced = voters > 1 || settings.force_recover;
 
-  // A tail can be repaired only if its records have stamps, which a marker shows. Before its first checkpoint
-  // a node does not know the membership, and assumes that they have.
+  // The damaged end of a log can be repaired only if each record ends with the cluster's secret, which is so
+  // if the membership has a `marker`. Before its first checkpoint a node does not know the membership, and
+  // assumes that the records have it.
   const bool repairs_tail = membership.members.empty() || membership.marker != 0;
   if (voters > 1 && !settings.force_recover && repairs_tail)
     options.checkpoint_term = applied_term_at(store, machine::applied_index(store));
@@ -282,8 +286,8 @@ Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, co
     if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
   }
 
-  // The cut may have removed the last membership entry that this node had acted on. The membership entries
-  // before that one were committed too, so the last that remains takes its place.
+  // Truncating a damaged log may have removed the last membership entry that this node had put into effect.
+  // The earlier membership entries were committed too, so the last that remains takes its place.
   if (HardState& hard = raft.state.hard; hard.doubt.term != 0 && hard.membership_commit > raft.log.last) {
     hard.membership_commit = latest_membership(raft.log).index;
     if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)

@@ -36,7 +36,8 @@
 
 namespace queen::replica {
 
-// The references are borrowed for one call.
+// A replica's data directory, with what is needed to open it. The references need to stay valid only during
+// the call that takes this struct.
 struct RaftDirectory {
   disk::Disk& disk;
   std::string path;
@@ -44,17 +45,18 @@ struct RaftDirectory {
   Logger log;
 };
 
-// Loads raft/state.json, or durably creates it in a directory without data. Call it before the logs are
-// opened. Errors: invalid (the directory belongs to the local replicator or to another node), unavailable.
+// claim_directory() loads raft/state.json, or durably creates it in a directory without data. Call it before
+// the logs are opened. Errors: invalid (the directory belongs to a node without Raft, or to another node),
+// unavailable.
 enum class HasData : bool { no, yes };
 Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_data, Random& random);
 
-// Durably records that recovery is about to remove entries that this node may have acknowledged. `synced` is
-// as in qlog::TailCut. Errors: full, busy, unavailable.
+// Durably records that recovery is about to remove entries that this node may have acknowledged. The entries
+// up to `synced` are known to have been synced. Errors: full, busy, unavailable.
 Status record_doubt(const RaftDirectory& directory, SavedState& state, EntryIndex synced);
 
-// Returns the options with which a member opens its logs, so that any cut is preceded by record_doubt(). The
-// options keep references to `directory` and `state`.
+// Returns the options with which a cluster member opens its logs, so that record_doubt() is called before
+// recovery truncates them. The options keep references to `directory` and `state`.
 qlog::Options member_log_options(const RaftDirectory& directory, SavedState& state, const store::View& store,
                                  qlog::Options options);
 
@@ -66,12 +68,13 @@ std::uint64_t applied_term_at(const store::View& store, EntryIndex index);
 struct RecoveredRaft {
   SavedState state;
   RecoveredLog log;
-  // What recovery has cut at this start, if that is the only cause of the node's doubt. The caller of
-  // recover_raft() sets it.
+  // The saved copy of what recovery has truncated from the logs at this start, unless the node may also lack
+  // entries from an earlier loss. The caller of recover_raft() sets it.
   std::optional<qlog::KeptCut> sole_cut = std::nullopt;
 };
-// Combines `state` with the checkpoint in `store` and the entries above it, and carries out
-// RaftSettings::force_recover. Errors: corrupt, invalid (the recovery is refused), unavailable.
+// Rebuilds the Raft state from `state`, the checkpoint in `store` and the log entries after it. With
+// RaftSettings::force_recover, also makes this node the only voter. Errors: corrupt, invalid (the recovery is
+// refused), unavailable.
 Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, const store::View& store,
                                    qlog::QueueLogs& logs, Clock& clock);
 

@@ -20,7 +20,8 @@ struct StateFormat {
   std::array<std::string_view, N> names;
 };
 constexpr StateFormat<5> kStateFormat{1, {"node", "directory", "term", "vote", "membershipCommit"}};
-// The format of state.json while the node is in doubt. Otherwise kStateFormat is written.
+// The format of state.json while the node may lack entries that it had acknowledged. Otherwise kStateFormat
+// is written.
 constexpr StateFormat<7> kDoubtFormat{
     2, {"node", "directory", "term", "vote", "membershipCommit", "doubtTerm", "doubtSynced"}};
 constexpr StateFormat<1> kPurgedFormat{1, {"purged"}};
@@ -36,8 +37,8 @@ std::string encode_numbers(const StateFormat<N>& format, const std::array<std::u
   return text + "\n";
 }
 
-// Returns nullopt unless encoding the values again gives the same text, which verifies the version and the
-// checksum.
+// Parses the numbers of a JSON state file. Returns nullopt unless encoding them again gives the same text,
+// which verifies the version and the checksum.
 template <std::size_t N>
 std::optional<std::array<std::uint64_t, N>> decode_numbers(const StateFormat<N>& format,
                                                            std::string_view text) {

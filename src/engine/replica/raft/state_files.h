@@ -9,23 +9,27 @@
 
 namespace queen::replica {
 
-// raft/state.json.
+// The contents of the file raft/state.json, which keeps a replica's identity, term and vote across restarts.
 struct SavedState {
   NodeId node;
-  std::uint64_t directory_id = 0;  // random; chosen when the directory is first used
+  // A random id of the data directory, chosen when the directory is first used.
+  std::uint64_t directory_id = 0;
   HardState hard;
 };
 
-// `directory` is the data directory. A load returns nullopt or 0 if the file does not exist; its errors are
-// corrupt and unavailable. A save is atomic and durable on return; its errors are full, busy and unavailable.
+// In the functions of this file, `directory` is the data directory. A load returns nullopt or 0 if its file
+// does not exist; its errors are corrupt and unavailable. A save is atomic and durable on return; its errors
+// are full, busy and unavailable.
 Result<std::optional<SavedState>> load_state(disk::Disk& disk, const std::string& directory);
 Status save_state(disk::Disk& disk, const std::string& directory, const SavedState& state);
 
-// raft/purged.json: the entries up to this index may have been reclaimed.
+// Load and save raft/purged.json, which holds the index up to which Raft entries may have been deleted from
+// the log files.
 Result<EntryIndex> load_purged(disk::Disk& disk, const std::string& directory);
 Status save_purged(disk::Disk& disk, const std::string& directory, EntryIndex index);
 
-// raft/force_recovered.json marks a node whose membership `before` was replaced by force.
+// The file raft/force_recovered.json records that an operator has forced this node to become the only voter,
+// and the membership `before` that.
 std::string force_recovered_path(const std::string& directory);
 Status save_force_recovered(disk::Disk& disk, const std::string& directory, const SavedState& state,
                             const Membership& before);

@@ -29,43 +29,52 @@ struct BridgeEntry {
 // The value of BridgeMessage::kind that asks the caller to send a snapshot. It is never accepted as input.
 inline constexpr std::uint8_t kBridgeSnapshotKind = 7;
 
-// The fields of eraftpb.Message that Queen uses.
+// A Raft message, with those fields of raft-rs's eraftpb.Message that Queen uses.
 struct BridgeMessage {
   std::uint64_t from, to, term;
   std::uint64_t index, log_term, commit, commit_term, reject_hint, read_round;
   std::uint64_t entry_count;
-  std::uint8_t kind;  // an eraftpb.MessageType
+  std::uint8_t kind;  // the message type, as a value of raft-rs's eraftpb.MessageType
   bool reject, transfer;
 };
 
-// The caller's log. The callbacks get `context`, and must not throw or call into the node. Entries that the
-// node has appended must be in this log before the next queen_raft_take_ready().
+// The callbacks through which raft-rs reads the caller's log. They get `context`, and must not throw or call
+// into raft-rs. Entries that raft-rs has appended must be in this log before the next
+// queen_raft_take_ready().
 struct BridgeStorage {
   void* context;
   std::uint64_t (*purged)(void*);
   std::uint64_t (*last)(void*);
-  std::uint64_t (*term)(void*, std::uint64_t index);   // for `purged` to `last`
-  bool (*is_membership)(void*, std::uint64_t index);   // matters only above the applied index
-  std::uint64_t (*snapshot)(void*, std::uint64_t to);  // returns its index, or 0 if none is ready
+  // Returns the term of the entry at `index`, which lies between purged() and last().
+  std::uint64_t (*term)(void*, std::uint64_t index);
+  // Returns whether the entry at `index` changes the membership. The result matters only for unapplied
+  // entries.
+  bool (*is_membership)(void*, std::uint64_t index);
+  // Returns the last index of a snapshot for the member `to`, or 0 if none is ready.
+  std::uint64_t (*snapshot)(void*, std::uint64_t to);
 };
 
 struct BridgeConfig {
   std::uint64_t id, term, vote;
-  std::uint64_t commit;  // also the applied index; from `purged` to `last`
+  // The initial commit index, which is also the applied index. It must lie between the log's purged() and
+  // last().
+  std::uint64_t commit;
   std::uint32_t election_ticks, heartbeat_ticks;
   const BridgeMember* members;
   std::size_t member_count;
 };
 
-// The work that has accumulated in a node.
+// A Ready of raft-rs: the entries to write, the messages to send and the commits since the previous Ready.
 struct BridgeReady {
-  std::uint64_t number;           // ascending
-  std::uint64_t entry_count;      // the number of entries at the end of the log that must be written
-  std::uint64_t apply_to;         // committed and durable up to here; 0 = no change
-  std::uint64_t read_round;       // the last confirmed round; 0 = none
+  std::uint64_t number;       // identifies this batch of work; increases with each batch
+  std::uint64_t entry_count;  // the number of entries at the end of the log that must be written
+  // The entries up to this index are committed and durable, and may be applied; 0 if that has not changed.
+  std::uint64_t apply_to;
+  // The last round of heartbeats in which a majority confirmed the leader, for linearizable reads; 0 = none.
+  std::uint64_t read_round;
   const BridgeMessage* messages;  // valid until the next queen_raft_take_ready()
   std::size_t message_count;
-  bool hold_messages;  // send the messages only once this and all earlier writes are durable
+  bool hold_messages;  // If true, send `messages` only once these entries and all earlier ones are durable.
 };
 
 struct BridgeStatus {
@@ -78,26 +87,29 @@ struct BridgeStatus {
 BridgeNode* queen_raft_new(const BridgeConfig* config, const BridgeStorage* storage);
 void queen_raft_free(BridgeNode* node);
 
-// `random` chooses the election timeout. Unless `may_campaign`, the node only forgets its leader when the
-// timeout expires.
+// Advances the Raft timers by one tick. `random` chooses the election timeout. If that timeout expires and
+// `may_campaign` is false, the node forgets its leader but starts no election.
 void queen_raft_tick(BridgeNode* node, std::uint64_t random, bool may_campaign);
-// `entries` has message->entry_count elements. Kinds that a peer must not send are ignored; all other checks
-// are the caller's.
+// Passes a received message to raft-rs. `entries` has message->entry_count elements. Message kinds that a
+// peer must not send are ignored; the caller must check everything else.
 void queen_raft_step(BridgeNode* node, const BridgeMessage* message, const BridgeEntry* entries);
-// Each returns false, and appends nothing, if the node cannot accept the entries now.
+// These two functions append `count` ordinary entries, or one membership entry, to the leader's log. Each
+// returns false, and appends nothing, if the node cannot accept entries now.
 bool queen_raft_propose(BridgeNode* node, std::size_t count);
 bool queen_raft_propose_membership(BridgeNode* node);
 
-// Returns false, and leaves `ready` alone, if there is no work.
+// Fills `ready` with the pending writes, messages and commits. Returns false, and leaves it unchanged, if
+// there are none.
 bool queen_raft_take_ready(BridgeNode* node, BridgeReady* ready);
-// The entries of all Readys up to `number` are durable.
+// Reports that the entries of every BridgeReady up to `number` are durable.
 void queen_raft_persisted(BridgeNode* node, std::uint64_t number);
-// The caller has acted on the membership entries up to `index`, a BridgeReady::apply_to.
+// Reports that the caller has put into effect the membership entries up to `index`, a value that it got in
+// BridgeReady::apply_to.
 void queen_raft_applied(BridgeNode* node, std::uint64_t index);
 // Adds, changes or removes a member. Returns false if no voter would remain.
 bool queen_raft_set_member(BridgeNode* node, const BridgeMember* member);
 
-// Does nothing unless the node is a voter.
+// Starts an election. Does nothing unless the node is a voter.
 void queen_raft_campaign(BridgeNode* node);
 void queen_raft_step_down(BridgeNode* node);
 
@@ -105,7 +117,8 @@ void queen_raft_step_down(BridgeNode* node);
 void queen_raft_transfer(BridgeNode* node, std::uint64_t to);
 void queen_raft_read(BridgeNode* node, std::uint64_t round);
 void queen_raft_unreachable(BridgeNode* node, std::uint64_t member);
-// Makes the leader probe `member` again, and ask for another snapshot if it is still behind.
+// Reports that a snapshot transfer has ended. The leader then checks the log of `member` again, and asks for
+// another snapshot if the member is still behind.
 void queen_raft_snapshot_sent(BridgeNode* node, std::uint64_t member);
 // Makes the leader forget what `member` has acknowledged, as it does when it is elected.
 void queen_raft_forget_progress(BridgeNode* node, std::uint64_t member);
@@ -118,7 +131,7 @@ std::uint64_t queen_raft_matched(const BridgeNode* node, std::uint64_t member);
 
 }  // extern "C"
 
-// src/abi.rs asserts the same sizes.
+// The Rust side (src/abi.rs) asserts the same sizes, so that the two definitions of these structs stay equal.
 static_assert(sizeof(BridgeMember) == 16 && sizeof(BridgeEntry) == 24 && sizeof(BridgeMessage) == 88);
 static_assert(sizeof(BridgeStorage) == 48 && sizeof(BridgeConfig) == 56);
 static_assert(sizeof(BridgeReady) == 56 && sizeof(BridgeStatus) == 56);

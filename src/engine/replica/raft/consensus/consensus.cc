@@ -17,7 +17,8 @@
 namespace queen::replica {
 namespace {
 
-// The sender of the append with which restore() passes entries to the library.
+// A fictitious node id. restore() uses it as the sender of the append message that passes repaired entries to
+// raft-rs.
 constexpr NodeId kNoLeader{UINT64_MAX};
 
 bool is_vote_in_doubt(const RaftMessage& message) {
@@ -66,37 +67,42 @@ struct Consensus::State {
   Doubt doubt;
   Tail tail;
   Tally tally;
-  // This node's ballots for the vote requests since the last flush, by candidate, term and kind of response.
+  // For each vote request received since the last flush(), how far this node's vote can be trusted (see
+  // doubt.h). The key is the candidate, the term and the kind of response.
   std::map<std::tuple<NodeId, std::uint64_t, RaftMessage::Kind>, Ballot> ballots;
-  // On the leader, for each member in doubt: where the leader's log ended when it first saw the member's
-  // doubt mark. The member had lost its entries before then, so its doubt ends once it has the log up to
-  // there.
+  // Kept by the leader for each member that reports that it may have lost the end of its log: the leader's
+  // last entry when that report, identified by `mark`, first arrived. The loss happened earlier, so the
+  // member is complete again once it has this entry.
   struct LogEnd {
     std::uint64_t mark = 0, index = 0, term = 0;
   };
   std::map<NodeId, LogEnd> doubt_ends;
-  std::uint64_t now = 0;           // in ticks since startup, as are `leader_heard` and `offer_ends`
-  std::uint64_t leader_heard = 0;  // startup counts, because a leader may have been heard just before it
+  std::uint64_t now = 0;  // the time in ticks since startup; `leader_heard` and `offer_ends` use this clock
+  // The tick at which a leader was last heard. Startup counts as such a contact, because a leader may have
+  // been heard just before the restart.
+  std::uint64_t leader_heard = 0;
   std::map<NodeId, std::uint64_t> offer_ends;
   std::uint64_t last_read_round = 0;
   bool started = false, abstains = false, failed = false;
 };
 
-// The library panics if a node becomes leader with entries that are not durable. Vote requests wait for the
-// writes, which prevents that, except for the only voter: it wins without sending any.
+// Returns whether this node may start an election. raft-rs panics if a node becomes leader with entries that
+// are not durable. Vote requests wait for the writes, which prevents that, but the only voter of a cluster
+// wins without sending any.
 bool Consensus::State::may_campaign() const {
   return !abstains && (!is_only_voter() || log_is_durable());
 }
 
 bool Consensus::State::may_vote(const RaftMessage& request) const {
-  // Candidates are ignored for an election timeout after a leader was heard, so that they cannot depose it.
-  // The library has the same rule, but forgets the leader in a restart.
+  // Candidates are ignored for an election timeout after a leader was heard, so that they cannot depose that
+  // leader. raft-rs has the same rule, but forgets the leader in a restart.
   return request.transfer || now - leader_heard >= config.election_ticks;
 }
 
-// Returns how far this node's vote for the candidate of `request` can be trusted. If the term of
-// Doubt::synced is unknown and the log has that index again, the index is left out of the comparison: a
-// candidate that gets the vote is at least as up to date as this log, even if it has another entry there.
+// Returns how far this node's vote for the candidate of `request` can be trusted, given that the node may
+// have lost entries. Doubt::synced is the last index that it had synced before the loss. If that entry's term
+// is unknown and the log has the index again, the index is ignored: a candidate that gets the vote is at
+// least as up to date as this log, even if it has another entry there.
 Ballot Consensus::State::ballot_for(const RaftMessage& request) const {
   Doubt open = doubt;
   if (tail.synced_term == 0 && open.synced <= core.log().last()) open.synced = {};
@@ -142,8 +148,9 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
     return Received::ok;
   }
 
-  // A heartbeat commits only entries that this node has acknowledged, and the library takes that on trust. An
-  // old copy of a directory may lack them or have others, and a node in doubt may lack them.
+  // The commit index of a heartbeat covers only entries that this node has acknowledged, and raft-rs does not
+  // check that they exist. A node started from an old copy of its data may lack them or have others, and a
+  // node whose damaged log was truncated may lack them.
   const bool lacks_entries = message.commit > own.last;
   const bool has_others = !lacks_entries && message.commit > own.commit && message.commit_term != 0 &&
                           core.log().term_at({message.commit}) != message.commit_term;
@@ -151,7 +158,9 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
 
   leader_heard = now;
 
-  // A heartbeat that returns this node's doubt mark names an entry of the leader. Having it ends the doubt.
+  // If this node has reported that it may have lost entries, the leader's heartbeat echoes the report's id
+  // (the doubt mark) and names an entry. Once this node has that entry, it has everything that it may have
+  // lost.
   const bool has_end =
       message.index <= core.log().applied().value ||
       (message.index <= own.durable && core.log().term_at({message.index}) == message.log_term);
@@ -163,8 +172,8 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
   return Received::ok;
 }
 
-// A member in doubt may have lost entries that it has acknowledged. The library would never send those again,
-// so it is made to forget the member's progress.
+// Handles a heartbeat response, which may report that the member has lost entries that it had acknowledged.
+// raft-rs would never send those again, so it is made to forget the member's progress.
 void Consensus::State::receive_heartbeat_response(const RaftMessage& response) {
   const BridgeStatus own = core.status();
   const std::uint64_t mark = doubt_mark_of(response);
@@ -194,7 +203,8 @@ void Consensus::State::receive_vote_response(const RaftMessage& response) {
   for (const RaftMessage& grant : tally.add(*vote, membership())) core.step(grant);
 }
 
-// Adds the doubt marks and ballots of doubt.h to an outgoing message of the library.
+// Adds to an outgoing message of raft-rs the fields that say whether a node may have lost acknowledged
+// entries, and how far its vote can be trusted; see doubt.h.
 RaftMessage Consensus::State::with_doubts(RaftMessage message) {
   using enum RaftMessage::Kind;
   if (message.kind == append_response || message.kind == timeout_now) return message;
@@ -235,15 +245,16 @@ void Consensus::State::process(RaftCore::Ready ready) {
   }
   for (const BridgeMessage& message : std::span(ready.messages, ready.message_count))
     send(message, ready.hold_messages);
-  // The library keeps a record of every Ready, even of one without entries, until it is told that the Ready
-  // is durable.
+  // raft-rs keeps a record of each batch of work (Ready), even of one without entries, until it is told that
+  // the batch is durable. Tell it now, or the records would accumulate.
   if (writes.empty()) core.all_persisted();
   if (ready.apply_to != 0) apply({ready.apply_to});
   if (ready.read_round != 0 && core.leads() && !failed) host.on_read_confirmed(ready.read_round);
 }
 
 void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
-  // Since the library queued the message, another leader may have replaced the entries that it refers to.
+  // Appends and snapshots are sent only if this node still leads in the message's term. Since raft-rs queued
+  // the message, another leader may have replaced the entries that it refers to.
   const bool still_leads = core.leads() && message.term == core.status().term;
   if (message.kind == kBridgeSnapshotKind) {
     if (!still_leads) return;
@@ -262,7 +273,8 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
 
   if (outgoing.kind == RaftMessage::Kind::heartbeat) {
     outgoing.commit_term = core.log().term_at({outgoing.commit});
-    // A purged entry has no known term, so the member could not check that it has the same entry.
+    // Send no commit index if that entry was purged from the log. Its term is unknown, so the follower could
+    // not check that it has the same entry.
     if (outgoing.commit_term == 0) outgoing.commit = 0;
   }
   outgoing = with_doubts(std::move(outgoing));
@@ -284,16 +296,17 @@ void Consensus::State::apply(EntryIndex index) {
     // back the previous membership, whose majority may be gone for good.
     if (!save(next)) return;
     core.apply(next);
-    // A new leader may commit an earlier leader's entry that removes it. The library would let it go on
-    // leading, and then panic.
+    // A new leader may commit an earlier leader's entry that removes the new leader from the voters. It must
+    // then step down, because raft-rs would let it go on leading, and then panic.
     if (core.status().role != BridgeRole::follower && !membership().is_voter(config.self)) core.step_down();
     host.on_membership(membership());
   }
   core.apply(index);
 }
 
-// The library sends a member nothing until it is told how the snapshot transfer ended. The member restarts to
-// load a snapshot, so there is no such event: the leader probes again after a heartbeat interval.
+// Tells raft-rs that a snapshot transfer has ended, one heartbeat interval after the snapshot was offered.
+// Until then raft-rs sends the member nothing, and the real end is never reported, because the member
+// restarts to load the snapshot.
 void Consensus::State::end_snapshot_offers() {
   std::erase_if(offer_ends, [&](const auto& offer) {
     const auto& [member, end] = offer;
@@ -355,8 +368,9 @@ void Consensus::persisted(std::uint64_t number) {
   State& state = *state_;
   if (state.failed) return;
   state.writes.finish(number);
-  // The library recognises a durable entry by its index and term. An entry can be replaced by one write and
-  // restored by the next, and must not count as durable while the write that removes it is still to come.
+  // Do not report durable entries to raft-rs while a write that truncates the log is pending. raft-rs
+  // identifies an entry by index and term, so an entry that one write removes and the next restores would
+  // count as durable too early.
   if (!state.writes.truncating()) state.core.persisted(number);
 }
 
@@ -384,7 +398,8 @@ void Consensus::set_tail(const Tail& tail) {
   state_->tail = tail;
 }
 
-// The entries are passed to the library as an append of an unknown leader, as if the network had delayed it.
+// Passes repaired entries to raft-rs in an append message from a fictitious leader, as if the network had
+// delayed that message.
 bool Consensus::restore(std::vector<EntryPtr> entries) {
   RaftCore& core = state_->core;
   if (state_->failed || core.leads() || entries.empty()) return false;
@@ -400,7 +415,8 @@ bool Consensus::restore(std::vector<EntryPtr> entries) {
   append.entries = std::move(entries);
   if (!is_well_formed(append, append.to)) return false;
 
-  // As at startup, a membership entry shows that the one before it is committed.
+  // A leader proposes a membership entry only after the previous one is committed, so the second-to-last
+  // membership entry can serve as the commit index.
   std::uint64_t previous = log.last_membership().index.value;
   for (const EntryPtr& entry : append.entries)
     if (entry->membership) append.commit = std::exchange(previous, entry->index.value);
@@ -424,15 +440,17 @@ void Consensus::flush() {
   if (!std::exchange(state.started, true) && state.is_only_voter() && state.may_campaign())
     state.core.campaign();
 
-  // The doubt ends once an entry of a later term is durable, because that is newer than any lost entry, or
-  // once tail repair has restored the log up to its proven end.
+  // A node that may have lost the end of its log is complete again (`doubt` is cleared) once it has a durable
+  // entry of a later term than any lost entry, or once a repair has restored the log up to where it provably
+  // ended.
   if (state.doubt.term != 0 && term_at({state.core.status().durable}) > state.doubt.term) state.doubt = {};
   if (const Tail& tail = state.tail; tail.end_term != 0 && tail.end.value <= state.core.status().durable &&
                                      term_at(tail.end) == tail.end_term)
     state.doubt = {};
 
-  // The term and the vote are saved before any message is sent, and nothing below changes them. The index of
-  // the membership is saved here only after startup; apply() saves later ones.
+  // Save the term and the vote before any message is sent; the rest of this function does not change them.
+  // The index of the current membership entry is new here only after startup, because apply() saves later
+  // ones.
   if (!state.save(membership().index)) return;
 
   while (const auto message = state.writes.release()) state.host.send(*message);

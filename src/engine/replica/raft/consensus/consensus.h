@@ -14,24 +14,26 @@ namespace queen::replica {
 
 inline constexpr std::int64_t kTickUs = 10'000;
 
-// Says that recovery has removed the end of the log. It stays set until the node again has every entry that
-// it may have acknowledged. See doubt.h.
+// Records that crash recovery has truncated this node's log, so the node may lack entries that it had
+// acknowledged (it is "in doubt"). It stays set until the node has all such entries again. See doubt.h.
 struct Doubt {
-  std::uint64_t term = 0;  // no removed entry had a later term; 0 = the node is not in doubt
-  EntryIndex synced;       // the entries up to here are known to have been synced
+  // An upper bound on the terms of the entries that recovery truncated; 0 if no entries may be missing.
+  std::uint64_t term = 0;
+  // Before the log was truncated, the entries up to this index are known to have been synced.
+  EntryIndex synced;
   bool operator==(const Doubt&) const = default;
 };
 
-// What must be durable before the node acts on it.
+// The Raft state that must be saved on disk before the node acts on it.
 struct HardState {
   std::uint64_t term = 0;
   NodeId vote;
-  EntryIndex membership_commit;  // the last membership entry that this node has acted on
+  EntryIndex membership_commit;  // the last membership entry that this node has put into effect
   Doubt doubt = {};
   bool operator==(const HardState&) const = default;
 };
 
-// The entries from `first` up to the next run have this term.
+// A range of log entries with the same term. It begins at `first`, and ends where the next TermRun begins.
 struct TermRun {
   EntryIndex first;
   std::uint64_t term = 0;
@@ -40,19 +42,23 @@ struct TermRun {
 // The log as found at startup. Everything is 0 or empty on a node without data.
 struct RecoveredLog {
   HardState state;
-  EntryIndex purged;      // entries up to here cannot be sent to other nodes; at most `checkpoint`
+  // Entries up to this index may be gone from the disk, and cannot be sent to other nodes. At most
+  // `checkpoint`.
+  EntryIndex purged;
   EntryIndex checkpoint;  // entries up to here are known to be committed
   EntryIndex last;
-  std::vector<TermRun> terms;           // ascending; cover `purged` to `last`
-  Membership membership;                // as of `checkpoint`
-  std::vector<Membership> memberships;  // of the membership entries above `checkpoint`, ascending
+  std::vector<TermRun> terms;  // The terms of the entries from `purged` to `last`, in ascending order.
+  Membership membership;       // the membership in force at the entry `checkpoint`
+  // The memberships that the entries after `checkpoint` set, in log order.
+  std::vector<Membership> memberships;
 };
 
 // Returns an error of kind corrupt if the parts of `log` contradict each other.
 Status check_recovered_log(const RecoveredLog& log);
 
-// Carries out what Consensus decides. Called only from flush(), and must not call back into Consensus, except
-// for its const methods in send(), replicate(), offer_snapshot(), on_membership() and on_read_confirmed().
+// The interface through which the Raft state machine (Consensus) writes to disk and sends messages. Called
+// only from Consensus::flush(). It must not call back into Consensus, except for const methods from send(),
+// replicate(), offer_snapshot(), on_membership() and on_read_confirmed().
 class ConsensusHost {
  public:
   virtual ~ConsensusHost() = default;
@@ -61,26 +67,29 @@ class ConsensusHost {
   virtual bool save(const HardState& state) = 0;
   // Returns a new entry without effects, with which a leader begins its term.
   virtual EntryPtr make_blank(EntryIndex index, std::uint64_t term) = 0;
-  // Writes consecutive entries, replacing those from the first one's index on. Writes are numbered in
-  // ascending order. The host reports with persisted() when they are durable.
+  // Starts to write consecutive entries, replacing any existing entries from the first one's index on.
+  // `number` increases with each write; pass it to Consensus::persisted() when the entries are durable.
   virtual void write(std::uint64_t number, std::vector<EntryPtr> entries) = 0;
   // Sends any message but an append.
   virtual void send(const RaftMessage& message) = 0;
   // Sends `append`, which has no entries yet, with the `count` entries after append.index. The host may split
   // it into several appends, and must not send it once this node no longer leads in its term.
   virtual void replicate(const RaftMessage& append, std::uint64_t count) = 0;
-  // `to` needs entries that were purged. Returns the index of a snapshot for it, or 0 if none is ready yet.
+  // Called when the member `to` needs entries that were purged from the log. Returns the last index of a
+  // snapshot for that member, or 0 if none is ready yet.
   virtual EntryIndex snapshot_for(NodeId to) = 0;
   // Offers `to` the snapshot that snapshot_for() has returned. Called repeatedly until `to` has loaded it.
   virtual void offer_snapshot(NodeId to) = 0;
-  // A membership entry is committed and now in force.
+  // Called when a membership entry is committed and has taken effect.
   virtual void on_membership(const Membership& membership) = 0;
-  // A majority has confirmed this node's leadership for `round` and all earlier ones.
+  // Called when a majority has confirmed this node's leadership in the heartbeat round `round` (see
+  // read_round()), which also covers all earlier rounds.
   virtual void on_read_confirmed(std::uint64_t round) = 0;
 };
 
-// Use it on one thread. Call flush() after one or more of the other non-const methods; none of them calls the
-// host, except that snapshot_for() may be called by any.
+// The Raft state machine. Use it on one thread. Its non-const methods only change state in memory: call
+// flush() afterwards, which makes the calls to ConsensusHost. The exception is snapshot_for(), which any of
+// them may call.
 class Consensus {
  public:
   struct Config {
@@ -93,10 +102,11 @@ class Consensus {
   Consensus(Config config, const RecoveredLog& log, ConsensusHost& host);
   ~Consensus();
 
-  // Call every kTickUs. Missed ticks must not be made up for.
+  // Advances the election and heartbeat timers. Call it every kTickUs, and make no extra calls for missed
+  // ticks.
   void tick();
   enum class Received : std::uint8_t {
-    ok,            // processed, or ignored as the protocol requires
+    ok,            // the message was processed, or ignored as the protocol requires
     lost_entries,  // the leader knows that this node had entries that it no longer has
     contradicted,  // the leader has another entry in place of a committed one; the node must stop
   };
@@ -105,47 +115,62 @@ class Consensus {
   // unless this node leads and is not transferring leadership. A membership entry must be alone and change at
   // most one member; it is refused while another is uncommitted or no entry of this term is committed.
   bool propose(const std::vector<EntryPtr>& entries);
-  // The writes up to `number` are durable.
+  // Reports that the log writes up to `number`, as numbered by ConsensusHost::write(), are durable.
   void persisted(std::uint64_t number);
-  // Starts a round of heartbeats for on_read_confirmed(). Rounds must ascend from 1. Nothing is reported if
-  // this node does not lead, has not committed an entry of its term, or loses its role first.
+  // Starts a round of heartbeats that confirms this node's leadership for linearizable reads;
+  // on_read_confirmed() reports success. Rounds must ascend from 1. Nothing is reported if this node does not
+  // lead, has not committed an entry of its term, or loses its role first.
   void read_round(std::uint64_t round);
   // Transfers leadership to a voter once it has the whole log. It is abandoned after one election timeout.
   void transfer_to(NodeId voter);
   void step_down();
-  // While set, this node neither campaigns nor votes, as if it had no data.
+  // While `abstains` is true, this node neither starts elections nor votes in them.
   void set_abstains(bool abstains);
-  // What the repair of this node's tail has found. See repair/tail_repair.h.
+  // The state of the repair that restores the entries that recovery has truncated from this node's log. See
+  // repair/tail_repair.h.
   struct Tail {
-    bool pending = false;           // while the repair runs, votes in doubt are neither sent nor counted
-    std::uint64_t synced_term = 0;  // of the entry Doubt::synced; 0 = unknown
-    EntryIndex end = {};            // the doubt ends once this entry is durable with `end_term`
-    std::uint64_t end_term = 0;     // 0 = it is unknown where the log ended before the cut
+    // True until the repair has heard every voter. Meanwhile this node neither sends nor counts the votes of
+    // nodes that may have lost entries.
+    bool pending = false;
+    // The term of the last entry that is known to have been synced before the truncation (Doubt::synced); 0 =
+    // unknown.
+    std::uint64_t synced_term = 0;
+    // The last entry of the log before it was truncated. Once this entry is durable with `end_term`, nothing
+    // is missing.
+    EntryIndex end = {};
+    // The term of the entry `end`; 0 if it is unknown where the log ended before it was truncated.
+    std::uint64_t end_term = 0;
   };
   void set_tail(const Tail& tail);
-  // Appends entries that tail repair has restored, without a leader and without acknowledging them. The
-  // result must be a prefix of the log that the leader of the last entry's term had. Returns false, and does
-  // nothing, if this node leads or the entries cannot follow its last entry. Updates status().last.
+  // Appends entries that a repair has rebuilt from the members' damaged logs. This needs no leader and
+  // acknowledges nothing. The resulting log must be a prefix of the log of the leader of the last entry's
+  // term. Returns false, and does nothing, if this node leads or the entries cannot follow its last entry.
+  // Updates status().last.
   bool restore(std::vector<EntryPtr> entries);
-  // Messages to `member` were lost.
+  // Reports that messages to `member` were lost.
   void unreachable(NodeId member);
-  // Entries up to `index`, which must not exceed status().durable_commit, can no longer be sent.
+  // Drops the log's prefix up to `index`, so that those entries are no longer sent to other nodes. `index`
+  // must not exceed status().durable_commit.
   void purge(EntryIndex index);
-  // Processes everything that has happened since the last call.
+  // Carries out, through ConsensusHost, the saves, log writes and sends that have become due since the last
+  // call.
   void flush();
 
   struct Status {
     std::uint64_t term = 0;
-    NodeId leader;  // 0 = unknown
+    NodeId leader;  // 0 if no leader is known
     bool leads = false, transferring = false, in_doubt = false;
     EntryIndex last, commit, purged;
-    EntryIndex durable;         // entries up to here are durable on this node
-    EntryIndex durable_commit;  // entries up to here are also committed, and may be applied
+    EntryIndex durable;  // entries up to here are durable on this node
+    // Entries up to this index are both committed and durable on this node, and may be applied.
+    EntryIndex durable_commit;
   };
-  // The result is up to date after flush(), and during calls to the host.
+  // Returns the term, the role and the log indexes. They are up to date only after flush(), and during calls
+  // to ConsensusHost.
   Status status() const;
-  const Membership& membership() const;       // the one in force
-  const Membership& last_membership() const;  // the last one in the log, committed or not
+  const Membership& membership() const;  // Returns the membership that is in force.
+  // Returns the last membership in the log, whether or not it is committed.
+  const Membership& last_membership() const;
   // Returns 0 if `index` is below status().purged or above status().last.
   std::uint64_t term_at(EntryIndex index) const;
   // On the leader, returns the last entry known to be durable on `member`.

@@ -18,37 +18,45 @@
 
 namespace queen::replica {
 
-// How far a vote can be trusted. The values are sent to other nodes.
+// How far a vote can be trusted, given that the voter may have lost log entries. The values are sent to other
+// nodes.
 enum class Ballot : std::uint8_t {
-  sure,        // the voter has all that it acknowledged, or the candidate's log is newer than any of it
-  in_doubt,    // it may have acknowledged entries that the candidate lacks
-  damaged,     // it knows that it had synced such entries
-  abstention,  // it has lost its data directory; this is a response, but not a vote
+  // The voter has every entry that it acknowledged, or the candidate's log is newer than any that it lost.
+  sure,
+  in_doubt,    // the voter may have acknowledged, and then lost, entries that the candidate lacks
+  damaged,     // the voter knows that it had synced, and then lost, entries that the candidate lacks
+  abstention,  // the voter has lost its data directory; this is a response, but not a vote
 };
 
-// Returns the ballot of a node with `doubt` for a candidate whose log ends at `last`, in `last_term`.
-// `synced_term` is that of the entry `doubt.synced`, or 0 if it is unknown.
+// Returns how far a node's vote can be trusted for a candidate whose log ends at `last`, in `last_term`.
+// `doubt` describes the entries that the node may have lost. `synced_term` is the term of the entry
+// `doubt.synced`, or 0 if it is unknown.
 Ballot ballot_for(const Doubt& doubt, std::uint64_t synced_term, EntryIndex last, std::uint64_t last_term);
 
-// Turns a granted vote or pre-vote into the message that carries `ballot`. `term` is the sender's.
+// Encodes `ballot`, which says how far the vote can be trusted, into a granted vote or pre-vote. Any ballot
+// but `sure` is sent as a rejection with extra fields. `term` is the sender's.
 RaftMessage qualify_vote(RaftMessage grant, Ballot ballot, std::uint64_t term);
-// The reverse. Returns nullopt for a true rejection.
+// A granted vote and how far it can be trusted. vote_in() decodes it from a response that qualify_vote()
+// made, and returns nullopt if the voter really refused.
 struct Vote {
   RaftMessage grant;
   Ballot ballot = Ballot::sure;
 };
 std::optional<Vote> vote_in(const RaftMessage& response);
 
-// A node in doubt marks its vote requests and its responses to votes and heartbeats with a number that
-// differs in each process. A heartbeat returns that number. Returns 0 for any other message.
+// Returns the message's doubt mark, or 0 if it has none. The mark is a number, different in each process,
+// that a node adds to its vote requests and its responses to votes and heartbeats while it may lack entries
+// that it had acknowledged. The leader echoes it in heartbeats.
 std::uint64_t doubt_mark_of(const RaftMessage& message);
 
-// The votes for one campaign of this node. raft-rs counts every vote alike, so it gets only those that count.
+// Collects the votes of one election in which this node is the candidate. raft-rs counts all votes alike, so
+// a vote from a node that may have lost entries is withheld from it until that vote is safe to count.
 class Tally {
  public:
-  // Starts a campaign. `request` is any of its requests, and `own` this node's ballot for itself.
+  // Starts to count a new election. `request` is any of its vote requests, and `own` says how far this node's
+  // vote for itself can be trusted.
   void begin(const RaftMessage& request, Ballot own);
-  // Returns the grants that may now be passed to raft-rs.
+  // Records a vote, and returns the granted votes that are now safe for raft-rs to count.
   std::vector<RaftMessage> add(const Vote& vote, const Membership& membership);
 
  private:
@@ -58,7 +66,7 @@ class Tally {
   std::uint64_t term_ = 0;
   NodeId self_;
   Ballot own_ = Ballot::sure;
-  std::map<NodeId, Vote> votes_;  // of the other voters
+  std::map<NodeId, Vote> votes_;  // the votes received from the other voters in this election
 };
 
 }  // namespace queen::replica

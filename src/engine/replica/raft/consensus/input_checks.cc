@@ -19,7 +19,8 @@ bool is_usable_membership(const Membership& membership) {
   return membership.voters() > 0;
 }
 
-// Entry 1 is never sent in an append, so the entry before an append's entries always has an index and a term.
+// Checks the fields of an append message. Each node writes entry 1 itself or gets it in a snapshot, so the
+// entry before those of an append always has a non-zero index and term.
 bool is_well_formed_append(const RaftMessage& append) {
   if (append.index == 0 || append.log_term == 0) return false;
   std::uint64_t index = append.index, term = append.log_term;
@@ -81,7 +82,8 @@ bool is_well_formed(const RaftMessage& message, NodeId self) {
 
 bool contradicts_committed(const RaftMessage& message, const LogIndex& log, EntryIndex commit) {
   const auto contradicts = [&](EntryIndex index, std::uint64_t term) {
-    if (index < log.purged()) return term > log.term_at(log.purged());  // terms never decrease
+    // The term of a purged entry is unknown, but cannot exceed that of a later entry.
+    if (index < log.purged()) return term > log.term_at(log.purged());
     return index <= commit && log.term_at(index) != term;
   };
   if (message.kind == RaftMessage::Kind::heartbeat)

@@ -8,10 +8,11 @@
 
 namespace queen::replica {
 
-// Returns false if no correct node sends `message` to `self`, whatever their states are.
+// Returns false if `message` is one that no correct node could send to `self`, in any state.
 bool is_well_formed(const RaftMessage& message, NodeId self);
 
-// Returns whether an append or a heartbeat gives another term than `log` does to an entry up to `commit`.
+// Returns whether an append or a heartbeat disagrees with `log` about the term of a committed entry, that is,
+// one up to `commit`.
 bool contradicts_committed(const RaftMessage& message, const LogIndex& log, EntryIndex commit);
 
 // Returns whether a leader of `term` may append `entries` to `log`.

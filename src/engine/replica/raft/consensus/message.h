@@ -9,10 +9,10 @@
 
 namespace queen::replica {
 
-// The fields are those of raft-rs (eraftpb.Message). doubt.h sends its data in fields that a kind of message
-// leaves unused.
+// A Raft message, with the fields of raft-rs's eraftpb.Message. Fields that a kind of message leaves unused
+// may report that a node has lost entries; see doubt.h.
 struct RaftMessage {
-  // The values are those of eraftpb.MessageType, and are sent to other nodes.
+  // The message type. The values are those of raft-rs's eraftpb.MessageType, and are sent to other nodes.
   enum class Kind : std::uint8_t {
     append = 3,
     append_response = 4,
@@ -27,12 +27,15 @@ struct RaftMessage {
   Kind kind = Kind::heartbeat;
   NodeId from, to;
   std::uint64_t term = 0;
-  std::uint64_t index = 0, log_term = 0;  // in an append, of the entry before `entries`
+  // In an append, the index and the term of the entry that precedes `entries`.
+  std::uint64_t index = 0, log_term = 0;
   std::uint64_t commit = 0, commit_term = 0;
   bool reject = false;
   std::uint64_t reject_hint = 0;
-  bool transfer = false;         // a vote request that a leadership transfer caused
-  std::uint64_t read_round = 0;  // in a heartbeat and its response; 0 = none
+  bool transfer = false;  // true in a vote request that a leadership transfer caused
+  // In a heartbeat and its response, the number of the round that confirms the leader for linearizable reads;
+  // 0 = none.
+  std::uint64_t read_round = 0;
   std::vector<EntryPtr> entries;
 };
 BOOST_DESCRIBE_ENUM(RaftMessage::Kind, append, append_response, vote, vote_response, heartbeat,

@@ -9,15 +9,17 @@
 
 namespace queen::replica {
 
-// Writes are identified by ascending numbers from 1. Not thread-safe.
+// Delays Raft messages until the log writes before them are durable. Writes are identified by ascending
+// numbers from 1. Not thread-safe.
 class PendingWrites {
  public:
-  // When more messages are held, the oldest is dropped. That is safe, because Raft tolerates lost messages.
+  // The most messages that may wait for log writes. Beyond that the oldest is dropped, which is safe because
+  // Raft tolerates lost messages.
   static constexpr std::size_t kHeldMessagesMax = 4096;
   enum class Truncates : bool { no, yes };
 
   void start(std::uint64_t number, Truncates truncates);
-  // The writes up to `number`, which has been started, are durable.
+  // Records that the log writes up to `number` are durable. start() must have been called for `number`.
   void finish(std::uint64_t number);
   bool empty() const { return finished_ == started_; }
   // Returns whether a write that replaces entries is still pending.
@@ -25,7 +27,7 @@ class PendingWrites {
 
   // Keeps `message` until all writes started so far are durable.
   void hold(RaftMessage message);
-  // Returns the oldest message if it no longer has to wait.
+  // Removes and returns the oldest waiting message, if the log writes that it waited for are durable.
   std::optional<RaftMessage> release();
 
  private:

@@ -121,13 +121,15 @@ RaftMessage from_bridge(const BridgeMessage& message) {
 }
 
 RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, ConsensusHost& host)
-    // Nodes with the same seed must not time out in step, or they would split every vote.
+    // Mix the node id into the seed. Nodes with the same seed would otherwise draw the same election
+    // timeouts, and split every vote.
     : host_(host), random_(config.seed ^ (config.self.value << 32)), log_(log), written_(log.last) {
   std::vector<BridgeMember> members;
   for (const Member& member : log_.membership().members)
     members.push_back(to_bridge(member.id, log_.membership()));
 
-  // Entry 1 and snapshots do not arrive through Raft, so their term can be above the saved one.
+  // Entry 1 and snapshots are written without raft-rs, so the term of the log's last entry can be above the
+  // saved term.
   const std::uint64_t term = std::max(log.state.term, log_.term_at(log.last));
   const BridgeConfig initial{.id = config.self.value,
                              .term = term,
@@ -160,8 +162,8 @@ BridgeStorage RaftCore::storage() {
 
 void RaftCore::refresh() {
   status_ = queen_raft_status(bridge_.get());
-  // A new leader's blank entry is the only one that the library appends by itself, so it is added to the
-  // index here.
+  // raft-rs appends only one entry by itself: the empty entry with which a new leader begins its term. Add it
+  // to `log_` here.
   if (leads() && status_.last == log_.last().value + 1) {
     log_.append(status_.term, nullptr);
     unwritten_.emplace_back();
@@ -193,7 +195,8 @@ void RaftCore::step(const RaftMessage& message) {
   const BridgeMessage header = to_bridge(message);
   queen_raft_step(bridge_.get(), &header, entries.data());
 
-  // The library takes either none of the entries, or all from the first one that the log does not have.
+  // raft-rs either ignores the entries of an append, or accepts all of them from the first one that the log
+  // lacks. Find that entry.
   const auto first_new = std::ranges::find_if(
       message.entries, [&](const EntryPtr& entry) { return log_.term_at(entry->index) != entry->term; });
   if (first_new != message.entries.end() &&

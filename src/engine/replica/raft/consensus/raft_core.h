@@ -18,7 +18,8 @@ namespace queen::replica {
 // Takes memory per term and per unapplied membership entry, not per entry. Not thread-safe.
 class LogIndex {
  public:
-  // `log` must pass check_recovered_log(). Applies what it shows to be committed.
+  // Builds the index from the recovered `log`, which must pass check_recovered_log(). The entries that `log`
+  // proves to be committed count as applied.
   explicit LogIndex(const RecoveredLog& log);
 
   EntryIndex purged() const { return purged_; }
@@ -29,12 +30,14 @@ class LogIndex {
   std::uint64_t term_at(EntryIndex index) const;
   // The membership as of applied().
   const Membership& membership() const { return membership_; }
-  // Returns false for an applied entry.
+  // Returns whether the entry at `index` changes the membership and is not yet applied.
   bool is_unapplied_membership(EntryIndex index) const;
   // Returns the index of the first membership entry above applied(), or 0 if there is none.
   EntryIndex next_membership() const;
-  const Membership& last_membership() const;  // applied or not
-  // Returns the stamp for the records of an entry above applied().
+  // Returns the last membership in the log, whether or not it is applied.
+  const Membership& last_membership() const;
+  // Returns the trailer for the log records of the entry at `index`: the previous entry's term and the
+  // cluster's secret. `index` must be above applied().
   qlog::Stamp stamp_at(EntryIndex index) const;
 
   // Adds an entry after last(). `membership` is null unless it is a membership entry.
@@ -50,21 +53,22 @@ class LogIndex {
   EntryIndex purged_, applied_, last_;
   std::vector<TermRun> terms_;
   Membership membership_;
-  std::deque<Membership> unapplied_;  // ascending
+  std::deque<Membership> unapplied_;  // the memberships of the entries above applied(), in log order
 };
 
-// Methods without a comment are described in bridge.h. They check nothing, which is the task of Consensus.
-// RaftCore uses only two methods of the host: make_blank() in take_ready(), and snapshot_for() in any
-// non-const method. Not thread-safe.
+// Wraps raft-rs. Methods without a comment are described in bridge.h; they do not validate their input, which
+// Consensus does. Only two methods of ConsensusHost are called: make_blank() from take_ready(), and
+// snapshot_for() from any non-const method. Not thread-safe.
 class RaftCore {
  public:
   enum class MayCampaign : bool { no, yes };
   struct Ready : BridgeReady {
-    std::vector<EntryPtr> entries;  // to write
-    bool truncates = false;         // `entries` replace some of an earlier Ready or of the recovered log
+    std::vector<EntryPtr> entries;  // the new entries that must be written to the log
+    // True if `entries` replace existing entries, so that the log must first be truncated.
+    bool truncates = false;
   };
 
-  // `log` must pass check_recovered_log(). `host` must outlive it.
+  // `log` must pass check_recovered_log(). `host` must outlive this object.
   RaftCore(const Consensus::Config& config, const RecoveredLog& log, ConsensusHost& host);
   RaftCore(const RaftCore&) = delete;
   RaftCore& operator=(const RaftCore&) = delete;
@@ -72,7 +76,7 @@ class RaftCore {
   const BridgeStatus& status() const { return status_; }
   bool leads() const { return status_.role == BridgeRole::leader; }
   const LogIndex& log() const { return log_; }
-  // Returns whether the next Ready has entries.
+  // Returns whether raft-rs has appended entries that take_ready() has not yet returned for writing.
   bool has_unwritten() const { return !unwritten_.empty(); }
   EntryIndex matched(NodeId member) const { return {queen_raft_matched(bridge_.get(), member.value)}; }
 
@@ -80,12 +84,12 @@ class RaftCore {
   void step(const RaftMessage& message);
   bool propose(const std::vector<EntryPtr>& entries);
   std::optional<Ready> take_ready();
-  // The entries of the Readys up to `number` are durable.
+  // Reports that the entries that take_ready() returned are durable, up to the batch `number`.
   void persisted(std::uint64_t number) { call(queen_raft_persisted, number); }
-  // The entries of all Readys are durable.
+  // Reports that all entries that take_ready() has returned are durable.
   void all_persisted() { persisted(last_ready_); }
-  // Advances log().applied() and puts the membership as of `index` in force. What a member with a new
-  // data directory has acknowledged is forgotten.
+  // Advances log().applied() and puts the membership as of `index` in force. If a member's data directory has
+  // changed, the leader forgets which entries that member had acknowledged.
   void apply(EntryIndex index);
   void purge(EntryIndex index) { log_.purge(index); }
 
@@ -103,7 +107,8 @@ class RaftCore {
     function(bridge_.get(), arguments...);
     refresh();
   }
-  // Reads the library's status. Call it after every call that may change the library's state.
+  // Copies the status of raft-rs into `status_`. Call it after every call that may change the state of
+  // raft-rs.
   void refresh();
   BridgeStorage storage();
   void append(const EntryPtr& entry);
@@ -112,16 +117,17 @@ class RaftCore {
   ConsensusHost& host_;
   SeededRandom random_;
   LogIndex log_;
-  // The entries at the end of `log_` that have not been in a Ready yet. Null stands for the blank entry of a
-  // new leader.
+  // The entries at the end of `log_` that take_ready() has not yet returned for writing. Null stands for the
+  // empty entry with which a new leader begins its term.
   std::vector<EntryPtr> unwritten_;
-  EntryIndex written_;  // the last entry that was passed to the host for writing
+  EntryIndex written_;  // the last entry that take_ready() has returned for writing
   std::uint64_t last_ready_ = 0;
   std::unique_ptr<BridgeNode, void (*)(BridgeNode*)> bridge_{nullptr, queen_raft_free};
   BridgeStatus status_{};
 };
 
-// Returns `message` without its entries. It must not be of kBridgeSnapshotKind.
+// Converts a message of raft-rs to a RaftMessage, without its entries. Its kind must not be
+// kBridgeSnapshotKind.
 RaftMessage from_bridge(const BridgeMessage& message);
 
 }  // namespace queen::replica

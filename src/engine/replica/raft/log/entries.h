@@ -6,13 +6,16 @@
 
 namespace queen::replica {
 
-// `now_us` is wall time. It only determines when the log file is sealed.
+// Returns an entry without effects, such as a new leader begins its term with. `now_us` is wall time, and
+// only determines when the log file is sealed.
 EntryPtr make_blank_entry(EntryIndex index, std::uint64_t term, std::int64_t now_us);
 EntryPtr make_membership_entry(const Membership& membership, std::uint64_t term, std::int64_t now_us);
-// Returns the marker that takes the place of `skipped`, whose decoded form is `decoded`.
+// Returns the placeholder that replaces a log entry that the operator has asked to skip. `decoded` is the
+// decoded form of `skipped`.
 EntryPtr make_skip_marker(const qlog::StoredEntry& skipped, const machine::Entry& decoded);
 
-// Returns true if an entry from another node has the shape that the log writer and recovery rely on.
+// Returns true if an entry from another node is well-formed, so that it is safe to write to the logs and
+// recovery can read it back.
 bool is_writable(const LogEntry& entry);
 // Sets `bytes` and `membership` from the other fields. Errors: corrupt (a malformed membership).
 Status describe(LogEntry& entry);

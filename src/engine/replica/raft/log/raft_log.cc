@@ -12,8 +12,8 @@ namespace {
 
 constexpr std::int64_t kLoadRetryUs = 20'000;
 
-// Estimates the memory of a cached entry. The encoded entry counts twice, for the decoded form that its
-// proposer keeps.
+// Estimates the memory of a cached entry. The encoded bytes count twice, because the node that proposed the
+// entry also keeps a decoded copy.
 std::uint64_t memory_of(const LogEntry& entry) {
   return 512 + entry.bytes + entry.entry.size() + 256 * entry.messages.size();
 }
@@ -31,8 +31,8 @@ Result<std::deque<EntryPtr>> load_entries(qlog::QueueLogs& logs, EntryIndex firs
   return out;
 }
 
-// Every node caches this many bytes of entries that nobody needs yet, so that a new leader rarely has to read
-// the disk.
+// Every node keeps this many bytes of the newest entries in memory even after they are applied and
+// replicated, so that a new leader rarely has to read the disk.
 constexpr std::uint64_t kCacheBytesMin = 4ULL << 20;
 constexpr std::int64_t kPurgeIntervalUs = 2'000'000;
 constexpr std::int64_t kUnreadableElections = 10;
@@ -96,8 +96,9 @@ void EntryReader::load(EntryIndex first, EntryIndex last) {
   });
 }
 
-// raft-rs repeats a probe with every heartbeat. Entries that were already sent are not sent again; the empty
-// append that replaces them is rejected if they were lost.
+// Queues the entries that raft-rs wants to send. While it searches for the end of a follower's log, raft-rs
+// repeats the same request with every heartbeat. Entries that were already sent are then replaced by an empty
+// append, which the follower rejects if they were lost.
 void AppendStream::request(const RaftMessage& append, std::uint64_t count) {
   const std::uint64_t from = append.index + 1;
   if (from < first_ || from > end_) {
@@ -116,7 +117,7 @@ std::optional<RaftMessage> AppendStream::next(const Consensus& consensus) {
   RaftMessage append = append_;
   append.index = next_ - 1;
   append.log_term = consensus.term_at(EntryIndex{append.index});
-  if (append.log_term == 0) {  // purged meanwhile
+  if (append.log_term == 0) {  // the previous entry has been purged from the log meanwhile
     reset();
     return std::nullopt;
   }
@@ -191,8 +192,8 @@ void RaftLog::on_written(std::size_t entries) {
   if (number) events_.on_durable(*number);
 }
 
-// Runs on the writer thread. Raft counts on every entry that it has accepted, so a blocked write is retried
-// until it succeeds or the node stops.
+// Called on the writer thread when a log write lacks disk space or file descriptors. Raft counts on every
+// entry that it has accepted, so the write is retried until it succeeds or the node stops.
 void RaftLog::on_blocked(const Error& cause) {
   if (stopping_) return writer_.discard();
   if (blocked_writes_++ % kBlockedWritesPerLine == 0)
@@ -234,7 +235,8 @@ void RaftLog::deliver(EntryIndex commit) {
        unapplied_.pop_front())
     unapplied_bytes_ -= unapplied_.front().bytes;
 
-  // The entries that wait for apply stay in memory, so they are also limited to half the size of the cache.
+  // Committed entries stay in memory until they are applied, so limit them to half the size of the entry
+  // cache as well.
   const Bounds& bounds = context_.settings.bounds;
   const std::uint64_t cached_max =
       std::max(context_.settings.cache_bytes_max / 2, bounds.delivery_bytes.get());
@@ -264,8 +266,8 @@ void RaftLog::send_appends(const Consensus::Status& status) {
 
 void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   const bool needed_here = first > delivered_;
-  // A failed load is harmless if it can be retried, or if its entries were purged meanwhile and so may have
-  // been reclaimed.
+  // A failed read of log entries is harmless if it can be retried, or if the entries were purged from the
+  // Raft log meanwhile, so that their files may have been deleted.
   if (status || status.error().code == Errc::busy ||
       (!needed_here && first <= context_.consensus->status().purged))
     return events_.on_loaded();
@@ -277,8 +279,8 @@ void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   unreadable_until_us_ = context_.now_us() + kUnreadableElections * context_.settings.election_us;
 }
 
-// The new purge point is saved before purged() shows it to reclamation. After a restart, Raft would otherwise
-// try to send entries that are no longer on the disk.
+// Drops a prefix of the Raft log. The new start is saved on disk before purged() allows the files to be
+// deleted. After a restart, Raft would otherwise try to send entries that are no longer on the disk.
 void RaftLog::purge(EntryIndex limit) {
   if (context_.now_us() < next_purge_us_) return;
   const auto status = context_.consensus->status();
@@ -289,7 +291,7 @@ void RaftLog::purge(EntryIndex limit) {
   next_purge_us_ = INT64_MAX;
   context_.consensus->purge(index);
   parts_.loader.post([this, index] {
-    // A failure only delays reclamation until the next attempt.
+    // If the index cannot be saved, the only effect is that old log files are kept until the next attempt.
     if (save_purged(parts_.disk, parts_.directory, index))
       purged_.store(index.value, std::memory_order_release);
     context_.thread.post([this] { next_purge_us_ = context_.now_us() + kPurgeIntervalUs; });

@@ -26,14 +26,14 @@ class EntryCache {
  public:
   explicit EntryCache(EntryIndex last) : first_{last.value + 1} {}
 
-  // Replaces the entries from the first one's index on.
+  // Adds consecutive entries, replacing any cached entries at or above the index of the first.
   void append(std::span<const EntryPtr> entries);
   // Drops the oldest entries, but none above `up_to`, until at most `bytes_max` remain.
   void evict(EntryIndex up_to, std::uint64_t bytes_max);
 
   EntryIndex first() const { return first_; }
   const EntryPtr& at(EntryIndex index) const { return entries_[index.value - first_.value]; }
-  // Estimates the memory in use.
+  // Returns an estimate of the memory that the cached entries take.
   std::uint64_t bytes() const { return bytes_; }
 
  private:
@@ -45,21 +45,22 @@ class EntryCache {
 // Reads the log in ascending order without blocking. Use it on the Raft thread.
 class EntryReader {
  public:
-  // The references outlive the reader and its loads. Entries below cache.first() must be durable.
+  // Where an EntryReader gets entries. The referenced objects must outlive the reader and its disk reads.
+  // Entries below cache.first() must be durable.
   struct Source {
     const EntryCache& cache;
     qlog::QueueLogs& logs;
     const Bounds& bounds;
     Executor& thread;  // the Raft thread
-    Executor& loader;  // may block on the disk
-    // Called when a load that began at `first` has ended. If it failed with `busy`, the next read() tries
-    // again.
+    Executor& loader;  // runs the reads of entries from the log files, and may block
+    // Called when a disk read of the entries from `first` on has ended. If it failed with `busy`, the next
+    // read() tries again.
     std::function<void(EntryIndex first, const Status&)> on_loaded;
   };
   explicit EntryReader(const Source& source) : source_(source) {}
 
-  // Returns entries from `first` up to `last`. Only a single entry may exceed `bytes_max`. Returns none if
-  // they must first be loaded: call it again after on_loaded.
+  // Returns entries from `first` up to `last`, within `bytes_max` unless the first alone is larger. Returns
+  // none if they must first be read from the disk: call it again after on_loaded.
   std::vector<EntryPtr> read(EntryIndex first, EntryIndex last, std::uint64_t bytes_max);
 
  private:
@@ -70,7 +71,9 @@ class EntryReader {
     bool loading = false;
   };
   const Source& source_;
-  std::shared_ptr<Loaded> loaded_ = std::make_shared<Loaded>();  // a load may outlive the reader
+  // The entries that were read from the disk. A read in progress has a weak reference, because it may outlive
+  // the reader.
+  std::shared_ptr<Loaded> loaded_ = std::make_shared<Loaded>();
 };
 
 // Sends the log to one follower. raft-rs decides which entries the follower needs and limits them by count;
@@ -80,13 +83,15 @@ class AppendStream {
  public:
   explicit AppendStream(const EntryReader::Source& source) : bounds_(source.bounds), reader_(source) {}
 
-  // See ConsensusHost::replicate().
+  // Queues the `count` entries after append.index for sending to the follower; see
+  // ConsensusHost::replicate().
   void request(const RaftMessage& append, std::uint64_t count);
   // Returns the next append to send, or nullopt if there is none for now.
   std::optional<RaftMessage> next(const Consensus& consensus);
-  // The follower has the entries up to `index`.
+  // Records that the follower has acknowledged the entries up to `index`.
   void acknowledged(EntryIndex index);
-  // Appends were lost or rejected. Sends nothing until the next request().
+  // Call it when appends to the follower were lost or rejected. Nothing more is sent until the next
+  // request().
   void reset();
 
  private:
@@ -97,52 +102,57 @@ class AppendStream {
 
   const Bounds& bounds_;
   EntryReader reader_;
-  RaftMessage append_;  // the latest request
+  RaftMessage append_;  // the append message of the latest request(), without entries
   // Entries in [first_, next_) were sent, and those in [next_, end_) are still to be sent. All 0 after
   // reset().
   std::uint64_t first_ = 0, next_ = 0, end_ = 0;
-  bool requested_ = false;  // no append was sent since the latest request
-  bool probing_ = true;     // it is not yet known whether the follower's log matches
+  bool requested_ = false;  // true if no append has been sent since the latest request()
+  bool probing_ = true;     // true until the follower confirms that its log matches the leader's
   std::deque<Sent> in_flight_;
   std::uint64_t in_flight_bytes_ = 0;
 };
 
-// set_applied(), applied(), purged() and stop() are thread-safe.
+// Writes, replicates and purges the entries of one replica. Use it on the Raft thread; only set_applied(),
+// applied(), purged() and stop() are thread-safe.
 class RaftLog {
  public:
-  // The references outlive it.
+  // The dependencies of a RaftLog, which must outlive it.
   struct Parts {
     LogWriter::Parts writer;
-    Executor& loader;  // reads entries and saves the purge point
+    Executor& loader;  // runs the disk reads of entries, and the writes of raft/purged.json
     disk::Disk& disk;
     std::string directory;
-    EntryIndex applied, purged;  // at startup
+    EntryIndex applied, purged;  // the last applied entry and the last purged entry at startup
   };
-  // Called on the Raft thread, except for on_volume_full.
+  // The callbacks of a RaftLog. All but on_volume_full are called on the Raft thread.
   struct Events {
-    std::function<void(std::uint64_t number)> on_durable;  // see Consensus::persisted()
-    std::function<void()> on_loaded;                       // pump() has more to do
+    // Called when the log writes up to `number` are durable.
+    std::function<void(std::uint64_t number)> on_durable;
+    // Called when entries have been read from the disk, so that pump() can send or deliver them.
+    std::function<void()> on_loaded;
     std::function<void(std::vector<EntryPtr>)> on_committed;
     std::function<void()> on_volume_full;
     std::function<void(Error)> on_failed;
   };
   RaftLog(RaftContext& context, const PeerTracker& peers, Parts parts, Events events);
 
-  // See ConsensusHost.
+  // These two functions implement ConsensusHost::write() and ConsensusHost::replicate().
   void write(std::uint64_t number, std::vector<EntryPtr> entries);
   void replicate(const RaftMessage& append, std::uint64_t count);
-  // Call it before Consensus receives the response.
+  // Updates the flow control of appends from a follower's response. Call it before Consensus receives the
+  // response.
   void on_append_response(const RaftMessage& response);
   void on_unreachable(NodeId member);
-  // Delivers committed entries, sends appends and trims the cache. Call it after every flush.
+  // Hands committed entries to the broker, sends appends to followers and trims the entry cache. Call it
+  // after every Consensus::flush().
   void pump();
-  // Advances the purge point, at most once in two seconds and not beyond `limit`, which must not exceed the
-  // index of the last durable checkpoint.
+  // Drops the prefix of the Raft log that no member needs, at most once in two seconds and not beyond
+  // `limit`. `limit` must not exceed the index of the last durable checkpoint.
   void purge(EntryIndex limit);
 
   void set_applied(EntryIndex index) { applied_.store(index.value, std::memory_order_release); }
   EntryIndex applied() const { return EntryIndex{applied_.load(std::memory_order_acquire)}; }
-  // Returns the purge point that is durable.
+  // Returns the last index that is durably recorded as purged from the Raft log.
   EntryIndex purged() const { return EntryIndex{purged_.load(std::memory_order_acquire)}; }
   std::uint64_t cache_bytes() const { return cache_.bytes(); }
   // Returns how long the oldest unfinished write has taken so far.
@@ -188,7 +198,8 @@ class RaftLog {
   std::int64_t unreadable_until_us_ = 0;
 
   std::int64_t next_purge_us_ = 0;
-  std::uint64_t blocked_writes_ = 0;  // used only on the writer thread
+  // Counts the writes that lacked disk space or file descriptors. Used only on the writer thread.
+  std::uint64_t blocked_writes_ = 0;
   std::atomic<std::uint64_t> applied_, purged_;
   std::atomic<bool> stopping_{false};
   LogWriter writer_;

@@ -42,7 +42,8 @@ std::optional<MemberChangeResult> check_caught_up(const ChangeFacts& facts, Node
   const MemberProgress& progress = progress_of(facts, id);
   if (!progress.live)
     return refused(ErrorCode::learner_behind, "learner {} does not respond; start it first", id.value);
-  // A learner that has matched nothing still needs its snapshot, however short the log is.
+  // A learner that has acknowledged no entry still needs its snapshot, so it is not caught up however small
+  // `lag` is.
   const std::uint64_t lag = facts.commit.value - std::min(facts.commit, progress.matched).value;
   if (force || (progress.matched.value > 0 && lag <= facts.promote_lag_max)) return std::nullopt;
   return refused(ErrorCode::learner_behind,
@@ -58,9 +59,9 @@ ChangeStep remove_member(const ChangeFacts& facts, NodeId id) {
   return next;
 }
 
-// Returns the next step towards the voters `wanted`. Promotions come first. Voters are then removed in this
-// order: dead ones, so that a majority stays live; other followers; the leader; and last the node that
-// requested the change, because it repeats the request to each new leader.
+// Returns the next single-member change towards the set of voters `wanted`. Promotions come first. Voters are
+// then removed in this order: dead ones, so that a majority stays live; other followers; the leader; and last
+// the node that requested the change, because it repeats the request to each new leader.
 ChangeStep reach_voters(const ChangeFacts& facts, const NodeIds& wanted, bool force) {
   const NodeIds current = voters_of(facts.membership);
   if (wanted == current) return MemberChangeResult{};
@@ -186,8 +187,8 @@ void ChangeRunner::tick() {
   raise_data_version();
 }
 
-// Returns true if the leader may take a step. An open epoch shows that every earlier membership entry is
-// committed.
+// Returns true if the leader may propose a membership change. It accepts proposals only after it has applied
+// its whole log, so every earlier membership entry is then committed.
 bool ChangeRunner::ready() const {
   return leadership_.proposing() &&
          leadership_.led_for_us() >= kSettleHeartbeats * context_.settings.heartbeat_us;
@@ -233,7 +234,8 @@ void ChangeRunner::propose(Membership next) {
   }
 
   next.index = leadership_.end_epoch();
-  // If Consensus refuses the entry, a new epoch begins and the step is planned again.
+  // The result is ignored: if Consensus refuses the membership entry, a later tick plans the same change
+  // again.
   context_.consensus->propose(
       {make_membership_entry(next, context_.consensus->status().term, context_.thread.clock().wall_us())});
 }
@@ -244,10 +246,10 @@ void ChangeRunner::finish(MemberChangeResult result) {
   respond_(std::exchange(running_, std::nullopt)->from, finished_.back());
 }
 
-// Proposes the new directory id of a member that has lost its data. Until the entry is in force, messages are
-// addressed to the old id, so the member can neither vote nor acknowledge, and a majority commits the entry
-// without it. The member then loads a snapshot that includes the entry, and so again has all that it had
-// acknowledged.
+// Readmits a member that has lost its data, by proposing a membership with the id of its new data directory.
+// Until that entry is in force, messages are addressed to the old id, so the member can neither vote nor
+// acknowledge, and a majority commits the entry without it. The member then loads a snapshot that includes
+// the entry, and so again has all that it had acknowledged.
 void ChangeRunner::readmit(const Member& wiped) {
   Membership next = context_.membership();
   *std::ranges::find(next.members, wiped.id, &Member::id) = wiped;
@@ -278,7 +280,8 @@ void ChangeRequests::on_response(const ChangeResponse& response) {
     if (call.request.id == response.id && !call.response) call.response = response;
 }
 
-// Returns true if the call can end. After a success it waits until this node shows the new membership.
+// Returns true if a request for a membership change has timed out, failed or succeeded. A success counts only
+// once this node's own `membership` index includes the change.
 bool ChangeRequests::complete(const Call& call, EntryIndex membership) const {
   if (context_.now_us() >= call.deadline_us) return true;
   return call.response && (!call.response->result.ok() || membership >= call.response->membership);

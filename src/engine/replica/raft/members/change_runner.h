@@ -19,14 +19,15 @@ namespace queen::replica {
 // next_step() breaks a membership change into steps of one member each (Ongaro, "Consensus: Bridging Theory
 // and Practice", section 4.1), and refuses changes that would leave the cluster unable to commit.
 
-// What the leader knows when it plans a step.
+// What the leader knows when it plans the next step of a membership change.
 struct ChangeFacts {
   NodeId self;
   Membership membership;
-  std::vector<MemberProgress> progress;  // in the order of membership.members
+  // Each member's replication progress, in the order of membership.members.
+  std::vector<MemberProgress> progress;
   EntryIndex commit;
   std::uint64_t promote_lag_max = 0;
-  // The response to the leader's probe of the node that add_learner names.
+  // What the node that is to be added as a learner has reported about itself.
   struct Candidate {
     std::uint64_t directory_id = 0;
     std::uint32_t data_version_max = 0;
@@ -35,25 +36,31 @@ struct ChangeFacts {
   NodeId origin = {};  // the node that requests the change, and repeats the request to each new leader
 };
 
-struct ProbeCandidate {};      // the leader must first probe the new node, to get ChangeFacts::candidate
-struct TransferLeadership {};  // the next step removes the leader, so another one must carry it out
-// A result ends the change. A membership is the next one to commit; its index is still the old one.
+// The next step is to ask the new node for its directory id and data version, which fill
+// ChangeFacts::candidate.
+struct ProbeCandidate {};
+// The next step is to transfer leadership, because the current leader is to be removed.
+struct TransferLeadership {};
+// The next step of a membership change. A MemberChangeResult ends the change. A Membership is the next one to
+// propose; the caller must still set its `index`.
 using ChangeStep = std::variant<MemberChangeResult, Membership, ProbeCandidate, TransferLeadership>;
 
-// Accepts any `change`, and checks all of it before it returns the first step.
+// Returns the next step of a membership change. `change` may be invalid: all of it is checked before the
+// first step is returned.
 ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts);
 
 class ChangeRunner {
  public:
   using Respond = std::function<void(NodeId to, const ChangeResponse&)>;
-  // The references outlive it.
+  // The referenced objects must outlive the runner.
   ChangeRunner(RaftContext& context, const PeerTracker& peers, Leadership& leadership, Respond respond)
       : context_(context), peers_(peers), leadership_(leadership), respond_(std::move(respond)) {}
 
-  // A request is dropped if this node does not lead or stops leading; its sender repeats it.
+  // Starts the membership change that `from` requests. The request is dropped if this node does not lead or
+  // stops leading; its sender repeats it.
   void on_request(NodeId from, const ChangeRequest& request);
   void on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max);
-  // Call it every tick.
+  // Advances the running membership change, or starts an automatic one. Call it every Raft tick.
   void tick();
 
  private:
@@ -76,7 +83,8 @@ class ChangeRunner {
   Leadership& leadership_;
   const Respond respond_;
   std::optional<Running> running_;
-  std::deque<ChangeResponse> finished_;  // the last few, so that a repeated request is not run again
+  // The responses to the last few membership changes, so that a repeated request is not run again.
+  std::deque<ChangeResponse> finished_;
   std::int64_t next_version_check_us_ = 0;
 };
 
@@ -90,10 +98,12 @@ class ChangeRequests {
 
   void add(MemberChange change, std::int64_t deadline_mono_us, Done done);
   void on_response(const ChangeResponse& response);
-  // Call it every tick, after the status was published. `leader` is 0 if none is known. `membership` is the
-  // index of the membership in the published status.
+  // Sends the pending membership changes to `leader` (0 if none is known), and completes the finished ones.
+  // Call it every Raft tick, after the cluster status was published. `membership` is the index of the
+  // membership in that status.
   void tick(NodeId leader, EntryIndex membership);
-  // Completes every request, as its deadline would.
+  // Completes every pending membership change at once, with the leader's response if there is one, and
+  // otherwise with an error.
   void fail_all();
 
  private:

@@ -33,9 +33,10 @@ Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlo
     : context_(context) {
   if (!context.membership().members.empty()) return;
 
-  // A node without data joins instead of founding if it has seen a term above 1, because founders stay in
-  // term 1 until their first entry is durable. The exception is a node in doubt, whose recovery has cut that
-  // entry. It gets the entry again as a late founder does, and can then repair its tail.
+  // A node without data joins an existing cluster instead of creating one if it has seen a term above 1,
+  // because the first members stay in term 1 until entry 1 is durable. The exception is a node whose recovery
+  // has truncated entry 1 (`in_doubt`): it gets that entry again from the others, and can then repair the
+  // rest of its log.
   if (const auto status = context.consensus->status();
       context.settings.join || (status.term > 1 && !status.in_doubt)) {
     context.log.info("this fresh node joins an existing cluster");
@@ -45,8 +46,8 @@ Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlo
   founding_hash_ = founding_hash_of(context.settings, layout);
   founders_[context.self()] = {directory_id, context.settings.data_version_max};
   context.links.set_founding(founding_hash_);
-  // A sole founder has no other node to ask. It waits, so that the members of a cluster that it founded
-  // before losing its directory have time to reach it.
+  // A node whose peer list names only itself waits before it creates a cluster. It may have lost the data of
+  // an earlier cluster, whose other members need time to reach it.
   if (context.settings.peers.size() == 1)
     found_after_us_ = context.now_us() + 2 * context.settings.election_us;
 }
@@ -111,8 +112,9 @@ std::optional<Membership> Discovery::take_founding_membership() {
   return adopted_ ? *adopted_ : founding_membership();
 }
 
-// Returns the membership of entry 1, for which every founder computes the same bytes. Founders that have seen
-// different directories get different cluster ids, so their clusters never mix.
+// Returns the first membership of a new cluster, which every initial member computes identically as entry 1.
+// Nodes that have seen different data directory ids compute different cluster ids, so their clusters never
+// mix.
 Membership Discovery::founding_membership() const {
   Membership out{EntryIndex{1}, founding_hash_, context_.settings.data_version_max, {}};
   for (const Peer& peer : founders_of(context_.settings)) {
@@ -122,8 +124,9 @@ Membership Discovery::founding_membership() const {
   }
   const Bytes bytes = encode_membership(out);
   out.cluster_id = xxh3_64(bytes) | 1;
-  // The marker must be secret, and clients see the cluster id, which is a hash of the directory ids. A single
-  // directory id might be computed back from that hash, so a sole founder draws a random marker.
+  // The marker, which authenticates log records, must be secret from clients. It is derived from the
+  // directory ids, as is the cluster id that clients see. A single directory id might be computed back from
+  // the cluster id, so a cluster of one node draws a random marker.
   if (out.data_version >= machine::kKafkaStorageVersion)
     out.marker = qlog::marker_from(out.members.size() == 1 ? context_.random.secret() : xxh3_64(bytes, 1));
   return out;
@@ -141,8 +144,8 @@ std::string Discovery::missing_founders() const {
   return fmt::format("{}", fmt::join(ids, ", "));
 }
 
-// Returns advice for a node that hears from no other. The others respond to its listed address, so if that is
-// wrong, they seem to be down.
+// Returns advice for the operator of a node that hears from no other node. The others respond to the address
+// that is listed for this node, so if that address is wrong, they seem to be down.
 std::string Discovery::address_advice() const {
   const auto& peers = context_.settings.peers;
   std::string address;

@@ -15,25 +15,30 @@ namespace queen::replica {
 
 class Discovery {
  public:
-  // `layout` must be equal on all founders, because entries name the logs that they are written to.
+  // `layout`, the number of log shards and lanes, must be equal on all nodes that create a cluster together,
+  // because entries name the logs that they are written to.
   Discovery(RaftContext& context, std::uint64_t directory_id, const qlog::Layout& layout);
 
-  // Call it every tick. `leader_silence_us` is the time since a leader was heard.
+  // Asks the other nodes for their membership while there is no leader. Call it every Raft tick.
+  // `leader_silence_us` is the time since a leader was heard.
   void tick(std::int64_t leader_silence_us);
   void on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data_version_max);
-  // A message was addressed to this node's id but to another data directory.
+  // Call it when a message was addressed to this node's id but to another data directory, which shows that
+  // this node has lost its earlier data.
   void on_other_directory();
-  // A message was refused because its sender belongs to another cluster.
+  // Call it when a message was refused because its sender belongs to another cluster.
   void on_other_cluster(NodeId from);
-  // A message of this cluster was received for this data directory.
+  // Call it when a message from a node of this cluster was accepted.
   void on_heard(NodeId from);
   void on_leader_heard() { without_self_ = {}; }
   // Returns the membership in force, or a newer one that has removed this node.
   const Membership& newest_membership() const;
 
-  // True until this node has written its first entry or has found that the cluster exists without it.
+  // Returns true while this node is trying to create a new cluster: until it has written entry 1, or has
+  // found that the cluster already exists.
   bool founding() const { return founding_hash_ != 0; }
-  // Returns the first membership once it is known, and only once. Call founded() when it is durable.
+  // Returns the first membership of the new cluster as soon as it is known, and only once. Write it as entry
+  // 1, and call founded() when that is durable.
   std::optional<Membership> take_founding_membership();
   void founded();
 
@@ -52,15 +57,17 @@ class Discovery {
   RaftContext& context_;
   std::uint64_t founding_hash_ = 0;
   std::map<NodeId, Founder> founders_;  // the nodes of the peer list that have responded
-  std::optional<Membership> adopted_;   // the first membership, as another founder wrote it
+  // The first membership of the new cluster, if another node has already written it and reported it.
+  std::optional<Membership> adopted_;
   bool taken_ = false;
   Membership without_self_;  // the newest membership without this node that another node has reported
   std::int64_t found_after_us_ = 0;
   std::int64_t next_probe_us_ = 0, other_directory_until_us_ = 0, other_cluster_until_us_ = 0;
   struct {
-    bool any = false;         // a message has been received since startup
+    bool any = false;         // true if a message from another node was accepted since startup
     bool leaderless = false;  // no leader has been heard for longer than elections take
-    NodeId in_other_cluster;  // a member whose last message was refused; 0 = none
+    // A member whose last message was refused because it came from another cluster; 0 = none.
+    NodeId in_other_cluster;
   } contact_;
 };
 

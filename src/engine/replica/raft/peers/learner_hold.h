@@ -16,14 +16,16 @@ namespace queen::replica {
 
 class LearnerHold {
  public:
-  // Records the current room, in any unit and not negative, and the current commit index.
+  // Records `room`, the free space below the disk limit (in any unit, not negative), and the current commit
+  // index.
   void measure(double room, EntryIndex commit) {
     room_max_ = std::max(room_max_, room);
     if (room >= 0.75 * room_max_) return;
     room_max_ = room;
     given_up_ = std::exchange(next_, commit);
   }
-  // Keeps the entries after a new snapshot, however much room its own files have taken.
+  // Keeps the log entries after a learner's new snapshot, even if the snapshot's own files have used up much
+  // of the free space.
   void keep_after(EntryIndex snapshot) {
     given_up_ = std::min(given_up_, snapshot);
     next_ = std::min(next_, snapshot);
@@ -32,7 +34,7 @@ class LearnerHold {
   EntryIndex given_up() const { return given_up_; }
 
  private:
-  double room_max_ = 0;  // the most room since it last shrank by a quarter
+  double room_max_ = 0;  // The peak of the free space since that space last shrank by a quarter.
   EntryIndex given_up_, next_;
 };
 

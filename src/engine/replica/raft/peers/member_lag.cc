@@ -13,7 +13,8 @@ void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
     return std::ranges::count(view.progress, known.first, &MemberProgress::id) == 0;
   });
   for (MemberProgress& member : view.progress) {
-    // A leader reports 0 until the member has responded to it. A new member lags from when it was added.
+    // Remember each member's last acknowledged index, because a new leader reports 0 until the member has
+    // responded to it. A new member's lag counts from when it was added.
     EntryIndex& matched = matched_.try_emplace(member.id, commits_.back().after).first->second;
     if (member.matched != EntryIndex{}) matched = member.matched;
     const auto later = std::ranges::upper_bound(commits_, matched, {}, &Commit::after);
@@ -21,8 +22,8 @@ void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
   }
 }
 
-// Drops samples, so that the gap between two of them is about a sixteenth of their age. Even ten years then
-// leave fewer than 1,000 samples.
+// Drops some of the recorded commit times, so that the gap between two of them is about a sixteenth of their
+// age. Even ten years then leave fewer than 1,000.
 void MemberLag::thin_out(std::int64_t now_us) {
   std::size_t kept = 1;
   for (std::size_t i = 1; i < commits_.size(); ++i) {

@@ -8,8 +8,9 @@
 
 namespace queen::replica {
 
-// An entry's age counts from when this node learned that it was committed, so no age exceeds the node's
-// uptime. A long lag may be overstated by a tenth. Not thread-safe.
+// Computes each member's lag as the age of the oldest committed entry that it lacks. The age counts from when
+// this node learned of the commit, so it never exceeds the node's uptime. A long lag may be overstated by a
+// tenth. Not thread-safe.
 class MemberLag {
  public:
   // Sets MemberProgress::lag_us of every member. Call it every tick. `now_us` is monotonic.
@@ -22,7 +23,8 @@ class MemberLag {
   };
   void thin_out(std::int64_t now_us);
 
-  std::vector<Commit> commits_;  // ascending; the first is after entry 0
+  // Samples of when entries were committed, oldest first. The first sample has `after` = 0.
+  std::vector<Commit> commits_;
   EntryIndex committed_;
   std::map<NodeId, EntryIndex> matched_;
 };

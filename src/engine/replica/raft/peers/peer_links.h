@@ -12,20 +12,22 @@ namespace queen::replica {
 // Thread-safe.
 class PeerLinks {
  public:
-  // The arguments outlive it.
+  // `settings` and `clock` must outlive this object.
   PeerLinks(const RaftSettings& settings, Clock& clock);
 
-  // Adopts the cluster id and the addresses of `membership`.
+  // Takes from `membership` the cluster id that messages must carry, and the members' network addresses.
   void set_membership(const Membership& membership);
   void set_address(NodeId node, const std::string& address);
-  // While this node is founding a cluster, Probe::founding of other founders must equal `hash`. 0 ends this.
+  // Sets the hash of this node's cluster settings while it is creating a cluster. Probes from nodes with a
+  // different hash are then refused. 0 turns the check off.
   void set_founding(std::uint64_t hash) { founding_ = hash; }
   void set_phase(Phase phase) { phase_ = phase; }
 
-  // Returns false if the message will never arrive. See PeerMessage::to_directory.
+  // Sends a message to the node `to`. Returns false if it will never arrive. If `to_directory` is not 0, the
+  // receiver processes the message only if its data directory has that id.
   bool send(NodeId to, PeerMessage::Body body, std::uint64_t to_directory = 0);
-  // Checks that a received message is from this cluster, and fills in what the transport knows. Errors:
-  // conflict (another cluster), invalid (the sender is older than release 0.1).
+  // Checks that a received message is from this cluster, and fills in the sender and the receiver, which are
+  // not encoded. Errors: conflict (another cluster), invalid (the sender is older than release 0.1).
   Status accept(NodeId from, PeerMessage& message) const;
 
   std::uint64_t dropped() const { return dropped_.load(std::memory_order_relaxed); }

@@ -9,7 +9,7 @@ namespace queen::replica {
 namespace {
 
 struct PeerFormat {
-  // For reading: the input, and the message that is being filled.
+  // Set only for decoding: the input bytes, and the message that is being filled from them.
   const std::shared_ptr<const Bytes>* input = nullptr;
   const PeerMessage* decoded = nullptr;
 
@@ -35,7 +35,7 @@ struct PeerFormat {
     last_entry = std::move(entry);
   }
 
-  // An optional signed number is a duration, and -1 stands for none.
+  // Encodes an optional duration, with -1 for nullopt.
   static void write(auto& out, const std::optional<std::int64_t>& duration) { out(duration.value_or(-1)); }
   static void read(auto& in, std::optional<std::int64_t>& duration) {
     in(duration.emplace());
@@ -54,7 +54,8 @@ struct PeerFormat {
   }
 };
 
-// Times are added to clock readings, so they must be far from overflow.
+// The largest time that is accepted from another node. Such times are added to clock readings, so they must
+// be far from overflow.
 constexpr std::int64_t kPeerTimeMaxUs = INT64_MAX / 4;
 bool is_time(std::int64_t us) {
   return us >= 0 && us <= kPeerTimeMaxUs;

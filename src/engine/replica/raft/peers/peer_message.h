@@ -14,17 +14,20 @@
 
 namespace queen::replica {
 
-// Asks for a ReplicaInfo.
+// Asks another node for its data directory id and its membership, which it returns in a ReplicaInfo.
 struct Probe {
-  std::uint64_t founding = 0;  // while the sender is founding a cluster, a hash of its settings
-  std::uint64_t nonce = 0;     // returned in ReplicaInfo::responds_to
+  // While the sender is creating a new cluster, a hash of the settings that all its nodes must share;
+  // otherwise 0.
+  std::uint64_t founding = 0;
+  std::uint64_t nonce = 0;  // echoed in the response, as ReplicaInfo::responds_to
 };
 BOOST_DESCRIBE_STRUCT(Probe, (), (founding, nonce))
 struct ReplicaInfo {
   std::uint64_t directory_id = 0;
-  Membership membership;  // the one in force on the sender
-  // Probe::nonce, or the directory id that a refused heartbeat was addressed to. It lets the receiver ignore
-  // a late ReplicaInfo from a node that has since been replaced by another with the same id.
+  Membership membership;  // the membership that is in force on the sender
+  // Identifies the request that this message answers: the nonce of a Probe, or the directory id that a
+  // refused heartbeat was addressed to. It lets the receiver ignore a late response from a node that has
+  // since been replaced by another with the same node id.
   std::uint64_t responds_to = 0;
 };
 BOOST_DESCRIBE_STRUCT(ReplicaInfo, (), (directory_id, membership, responds_to))
@@ -45,7 +48,8 @@ struct SnapshotFailed {
 BOOST_DESCRIBE_STRUCT(SnapshotFailed, (), (id))
 
 struct ChangeRequest {
-  std::uint64_t id = 0;  // random; a request is repeated until it has a response
+  // A random id. The sender repeats the request, with the same id, until it has a response.
+  std::uint64_t id = 0;
   std::int64_t timeout_us = 0;
   MemberChange change;
 };
@@ -53,11 +57,12 @@ BOOST_DESCRIBE_STRUCT(ChangeRequest, (), (id, timeout_us, change))
 struct ChangeResponse {
   std::uint64_t id = 0;
   MemberChangeResult result;
-  EntryIndex membership;  // the index of the membership in force on the leader afterwards
+  EntryIndex membership;  // The log index of the membership that is in force on the leader after the change.
 };
 BOOST_DESCRIBE_STRUCT(ChangeResponse, (), (id, result, membership))
 
-// Opaque data for Snapshots::on_message() and Events::on_message. The bytes are borrowed.
+// These two structs carry opaque bytes: SnapshotData for Snapshots::on_message(), and BrokerData for
+// Events::on_message. They do not own the bytes.
 struct SnapshotData {
   BytesView bytes;
 };
@@ -67,16 +72,17 @@ struct BrokerData {
 };
 BOOST_DESCRIBE_STRUCT(BrokerData, (), (bytes))
 
-// The reasons why a member should not lead. The member repeats them to the leader for as long as any field is
-// set.
+// The disk problems because of which a member should not lead. The member sends them to the leader repeatedly
+// for as long as any field is set.
 struct Trouble {
-  bool faulty = false;       // its disk is stalled, or has damage that is not repaired yet
-  bool volume_full = false;  // above the disk limit
+  bool faulty = false;       // the member's disk is stalled, or has damage that is not repaired yet
+  bool volume_full = false;  // the member's disk usage is above its configured limit
   auto operator<=>(const Trouble&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(Trouble, (), (faulty, volume_full))
 
-// Asks for the records of one log, for a repair. See qlog/repair/hole.h.
+// Asks another member for a range of records of one log, to replace unreadable records on the sender's disk.
+// See qlog/repair/hole.h.
 struct RecordRequest {
   std::uint64_t id = 0;
   LogId log;
@@ -84,13 +90,15 @@ struct RecordRequest {
 };
 BOOST_DESCRIBE_STRUCT(RecordRequest, (), (id, log, first_seq, last_seq))
 struct RecordResponse {
-  std::uint64_t id = 0, first_seq = 0;  // copied from the request
-  EntryIndex committed;                 // what the sender had applied before it read the records
+  std::uint64_t id = 0, first_seq = 0;  // copied from the RecordRequest that this message answers
+  // The last entry that the sender had applied before it read the records. Records up to it are committed.
+  EntryIndex committed;
   qlog::RecordRange range;
 };
 BOOST_DESCRIBE_STRUCT(RecordResponse, (), (id, first_seq, committed, range))
 
-// Asks for a page of the records after the checkpoint. See tail_repair.h.
+// Asks another member for a page of its log records after the checkpoint, from which the sender restores the
+// damaged end of its own log. See tail_repair.h.
 struct TailRequest {
   std::uint64_t id = 0;
   qlog::TailQuery query;
@@ -98,7 +106,9 @@ struct TailRequest {
 BOOST_DESCRIBE_STRUCT(TailRequest, (), (id, query))
 struct TailResponse {
   std::uint64_t id = 0;
-  std::uint64_t version = 0;  // not 0; changes when the sender restarts or writes entries
+  // Never 0. It changes when the sender restarts or writes entries, and the pages fetched before are then out
+  // of date.
+  std::uint64_t version = 0;
   qlog::TailPage page;
 };
 BOOST_DESCRIBE_STRUCT(TailResponse, (), (id, version, page))
@@ -106,17 +116,18 @@ BOOST_DESCRIBE_STRUCT(TailResponse, (), (id, version, page))
 // How far a node has got in shutting down.
 enum class Phase : std::uint8_t {
   running,
-  draining,  // it still needs the cluster to finish its requests
+  draining,  // the node is stopping, but still needs the cluster to finish its client requests
   drained,
 };
 BOOST_DESCRIBE_ENUM(Phase, running, draining, drained)
 
 struct PeerMessage {
-  std::uint64_t cluster_id = 0;    // the sender's; 0 = it has no data yet
-  std::uint64_t to_directory = 0;  // if not 0, only a node with this data directory may process it
-  std::int64_t wall_us = 0;        // the sender's clock
+  std::uint64_t cluster_id = 0;  // the id of the sender's cluster; 0 if the sender has no data yet
+  // If not 0, the receiver may process the message only if its data directory has this id.
+  std::uint64_t to_directory = 0;
+  std::int64_t wall_us = 0;  // the sender's wall clock when it sent the message
   std::uint32_t data_version_max = 0;
-  // The index of the alternative is sent, so add new ones at the end.
+  // The index of the variant's alternative is sent on the wire, so add new alternatives at the end.
   using Body = std::variant<RaftMessage, Probe, ReplicaInfo, LeaderView, SnapshotOffer, SnapshotFailed,
                             ChangeRequest, ChangeResponse, SnapshotData, BrokerData, Trouble, RecordRequest,
                             RecordResponse, TailRequest, TailResponse>;

@@ -10,7 +10,8 @@ namespace {
 constexpr std::int64_t kLiveElections = 3;
 constexpr std::int64_t kDirectoryWarningUs = 10'000'000;
 
-// Returns the highest value that a majority of `voters` reaches, given the values of some of them.
+// Returns the highest value that a majority of the `voters` voters has reached or exceeded. `values` has one
+// value for each voter that reported one; if those are no majority, returns nullopt.
 std::optional<std::int64_t> reached_by_majority(std::vector<std::int64_t> values, std::size_t voters) {
   if (values.size() <= voters / 2) return std::nullopt;
   std::ranges::sort(values, std::greater<>());
@@ -67,8 +68,8 @@ void PeerTracker::heard_raft(Tracked* peer, const RaftMessage& message) {
   peer->other_directory = 0;
 }
 
-// Notices that a member has lost its directory. Only such a member sends a ReplicaInfo in response to its
-// listed directory id.
+// Detects a member that has lost its data directory. Only such a member responds with a ReplicaInfo to a
+// heartbeat that was addressed to the directory id in the membership.
 void PeerTracker::heard_info(NodeId from, Tracked& peer, const ReplicaInfo& info) {
   if (info.responds_to != peer.directory_id) return;
   peer.other_directory = info.directory_id;
@@ -88,9 +89,10 @@ void PeerTracker::on_elected() {
   }
 }
 
-// Only new entries count as progress, because a member whose disk hangs still answers heartbeats. A learner
-// must also gain on the leader, or get all that it lacked when it last advanced: keeping the log for one that
-// falls ever further behind would fill the voters' disks.
+// Records when each member last made progress, which decides how long the log is kept for it. Only newly
+// acknowledged entries count, because a member whose disk hangs still answers heartbeats. A learner must also
+// reduce its lag, or reach the commit index of its last progress: keeping the log for one that falls ever
+// further behind would fill the voters' disks.
 void PeerTracker::track_progress() {
   const EntryIndex commit = context_.consensus->status().commit;
   for (auto& [id, peer] : peers_) {
@@ -129,11 +131,12 @@ void PeerTracker::on_membership() {
 }
 
 // A member starts from a snapshot that includes the entry that added it. An acknowledgment of a lower index
-// must therefore come from its predecessor, which never had that entry.
+// must therefore come from an earlier member with the same node id, which never had that entry.
 bool PeerTracker::is_from_predecessor(NodeId from, const PeerMessage& message) const {
   const auto* raft = std::get_if<RaftMessage>(&message.body);
   if (raft == nullptr || raft->kind != RaftMessage::Kind::append_response || raft->reject) return false;
-  // A node in a later term responds with index 0, so that the leader steps down.
+  // Let a response from a later term through, although its index is 0, because it makes this leader step
+  // down.
   if (raft->term > context_.consensus->status().term) return false;
   return raft->index < added(from).value;
 }
@@ -182,7 +185,7 @@ bool PeerTracker::responded_within(const Tracked& peer, std::int64_t us) const {
 }
 
 // Returns the time since this leader last heard from a majority. A voter that has not responded yet counts as
-// heard at `since_us`, because a majority had just voted for this node then.
+// heard when this node was elected or the voter was added, because a majority had just responded then.
 std::int64_t PeerTracker::quorum_age_us() const {
   std::vector<std::int64_t> heard = {context_.now_us()};
   for (const auto& [id, peer] : peers_)
@@ -218,8 +221,9 @@ std::optional<PeerTracker::AgedView> PeerTracker::view() const {
   return AgedView{*received_, context_.now_us() - received_us_};
 }
 
-// Followers use the leader's floor, so that whoever is elected next still has what a lagging member needs.
-// But a follower's volume may have less room for learners than the leader's.
+// Returns the index up to which a follower may drop its Raft log. It follows the leader's value, so that
+// whoever is elected next still has what a lagging member needs. It drops more only if its own volume lacks
+// room for entries that only learners need.
 EntryIndex PeerTracker::follower_purge_floor() const {
   if (!received_) return {};
   EntryIndex floor = context_.learner_hold.given_up();

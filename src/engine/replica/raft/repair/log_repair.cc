@@ -9,17 +9,20 @@
 namespace queen::replica {
 namespace {
 
-// Requests are repeated once per election timeout. An attempt fails after this many rounds without a
-// response.
+// Requests for replacement records are repeated once per election timeout. An attempt to repair a log file
+// fails after this many requests without a response.
 constexpr int kSilentRoundsMax = 10;
-// The pause after a failed attempt starts at half an election timeout, and doubles at most this many times.
+// The pause after a failed attempt to repair a log file starts at half an election timeout, and doubles at
+// most this many times.
 constexpr int kPauseDoublingsMax = 6;
-// The most messages that may wait for the executor. Further ones are dropped, and the requester asks again.
+// The most repair messages from other nodes that may wait to be handled. Further ones are dropped, and the
+// requester asks again.
 constexpr std::size_t kRepairMessagesMax = 16;
 
 constexpr std::int64_t kBootRepairElections = 30;
-// A boot repair gives up after this many refused attempts for each file. It tries several times, because a
-// member with damage in the same range may be able to help once it has repaired itself.
+// A repair at startup gives up after this many attempts per damaged file in which no member had the records.
+// It tries several times, because a member with damage in the same range may be able to help once it has
+// repaired itself.
 constexpr std::size_t kRefusalsPerFileMax = 4;
 
 }  // namespace
@@ -31,7 +34,8 @@ void LogRepair::examine(File file, Urgent urgent) {
 }
 
 void LogRepair::schedule_next(std::int64_t delay_us) {
-  // examine() ignores the files in `queued_`, so one that is there but does not wait would never be repaired.
+  // Every file in `queued_` must be waiting or under repair. Otherwise it would never be repaired, because
+  // examine() ignores the files in `queued_`.
   INVARIANT(queued_.size() == waiting_.size() + (attempt_ ? 1U : 0U),
             "{} files are queued for repair, but {} wait and {} are being repaired", queued_.size(),
             waiting_.size(), attempt_ ? 1 : 0);
@@ -112,8 +116,9 @@ void LogRepair::on_request(NodeId from, const RecordRequest& request) {
   parts_.links.send(from, RecordResponse{request.id, request.first_seq, applied, std::move(*range)});
 }
 
-// After a failed read nothing is sent, because the requester would take a partial response for all that this
-// node has. Nor is a page sent if the log has changed during the read.
+// Sends a page of records to a member that is restoring the end of its log. After a failed read nothing is
+// sent, because the requester would take a partial response for all that this node has. Nor is a page sent if
+// the log has changed during the read.
 void LogRepair::on_request(NodeId from, const TailRequest& request) {
   const std::uint64_t version = replica_.tail_version();
   if (version == 0) return;
@@ -165,8 +170,8 @@ void LogRepair::fill(NodeId from, const Download& download) {
   schedule_next(0);
 }
 
-// Ends a failed attempt, and queues its file last. A member may need one of the other files to repair itself
-// before it can help with this one.
+// Ends a failed attempt to repair `file`, and moves the file to the back of the queue. Another member may
+// need this node's other files to repair itself before it can help with this one.
 void LogRepair::postpone(File file, const std::string& reason) {
   if (std::exchange(failures_.reason, reason) != reason)
     parts_.log.error("log_not_repaired", {{"reason", reason}});
@@ -232,8 +237,9 @@ LogRepair::Replica BootRepair::repaired_replica() {
           .tail_version = [version = parts_.random.next() | 1] { return version; }};
 }
 
-// A hole without a known end may also have swallowed entries after the checkpoint. Once it is filled, nothing
-// would show that loss, so the doubt is recorded first.
+// Returns the first unreadable range (hole) of a log file. A hole whose end is unknown may also hide entries
+// after the checkpoint. Once it is filled, nothing would show that loss, so record_doubt() first notes that
+// acknowledged entries may be missing.
 Result<std::optional<qlog::Hole>> BootRepair::find_hole(LogRepair::File file) {
   const qlog::FileExtent& extent = extents_.at(file);
   auto hole = qlog::find_hole(parts_.directory.disk, parts_.logs.directory, extent);

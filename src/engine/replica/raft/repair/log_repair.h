@@ -38,7 +38,8 @@
 
 namespace queen::replica {
 
-// Use it on its executor, except where noted.
+// Replaces unreadable records in log files with copies from other members. Use it on Parts::executor, except
+// where noted.
 class LogRepair {
  public:
   struct File {
@@ -54,9 +55,11 @@ class LogRepair {
     std::function<std::uint64_t(EntryIndex)> term_at;  // returns the term of an applied entry
     std::function<Membership()> membership;
     TailReader tail;
-    std::function<std::uint64_t()> tail_version;  // see TailResponse; 0 = do not respond now
+    // Returns a number that changes when the replica restarts or writes entries (TailResponse::version), or 0
+    // if requests for the end of its log must not be answered now.
+    std::function<std::uint64_t()> tail_version;
   };
-  // The references outlive it.
+  // The dependencies of a LogRepair, which must outlive it.
   struct Parts {
     const RaftSettings& settings;
     Executor& executor;  // may block on the disk; stopped before this object is destroyed
@@ -66,24 +69,27 @@ class LogRepair {
   };
   LogRepair(Parts parts, Replica replica) : parts_(std::move(parts)), replica_(std::move(replica)) {}
 
-  // Reads the file, and keeps repairing it until it has no hole. `urgent` files go first.
+  // examine() reads a log file, and keeps repairing it until all its records are readable. Urgent files are
+  // repaired first.
   enum class Urgent : bool { no, yes };
   void examine(File file, Urgent urgent);
-  // Returns true, and moves from `message`, if it belongs to a repair. Thread-safe.
+  // Takes over `message`, moving from it, and returns true if it is a request or a response of a log repair.
+  // Thread-safe.
   bool receive(NodeId from, PeerMessage& message);
 
-  // Returns the number of files that may still have a hole.
+  // Returns the number of log files that may still have unreadable records.
   std::size_t files_left() const { return queued_.size(); }
-  // Describes the failed attempts since a hole was last filled.
+  // Describes the repair attempts that have failed since the last successful one.
   struct Failures {
-    std::size_t refused = 0;  // the attempts that failed although every other member responded
-    std::string reason;       // of the last failure of any kind
+    // The repair attempts in which every other member responded, but none had the records.
+    std::size_t refused = 0;
+    std::string reason;  // why the last repair attempt failed
   };
   const Failures& failures() const { return failures_; }
   std::uint64_t holes_filled() const { return holes_filled_; }
 
  private:
-  // The pages that one member has sent so far.
+  // The replacement records that one member has sent so far for the damaged range.
   struct Download {
     std::uint64_t next_seq = 0;
     EntryIndex committed{UINT64_MAX};
@@ -93,7 +99,8 @@ class LogRepair {
     std::uint64_t id = 0;
     File file;
     qlog::Hole hole;
-    std::map<NodeId, Download> downloads;  // of the members that have not finished
+    // The transfers from the members that have not yet sent all their records.
+    std::map<NodeId, Download> downloads;
     int silent_rounds = 0;
   };
   void schedule_next(std::int64_t delay_us);
@@ -122,18 +129,20 @@ class LogRepair {
 // repairs of the others, which may be in the same situation, and takes no other part in the cluster.
 class BootRepair {
  public:
-  // The references outlive it. `store` holds the checkpoint, and `durable` describes it.
+  // The dependencies of a BootRepair, which must outlive it. `store` holds the checkpoint, and `durable` has
+  // the checkpoint's index and its list of log files.
   struct Parts {
     RaftDirectory directory;
     SavedState state;
     const store::View& store;
     const qlog::DurableState& durable;
     qlog::Options logs;
-    Executor& executor;  // may block on the disk
+    Executor& executor;  // runs the repair, and may block on the disk
     Random& random;
   };
-  // Looks for holes and, if there are any, starts the transport and the repair. Blocks while it reads the
-  // logs. Errors: not_found (no other member, or nothing that a repair could fix), corrupt, unavailable.
+  // Looks for unreadable records in the logs and, if there are any, starts the peer transport and the repair.
+  // Blocks while it reads the logs. Errors: not_found (no other member, or nothing that a repair could fix),
+  // corrupt, unavailable.
   static Result<std::unique_ptr<BootRepair>> start(Parts parts);
   // Stops the transport and the executor.
   ~BootRepair();

@@ -11,10 +11,11 @@
 namespace queen::replica {
 namespace {
 
-// An estimate of what the containers take for one record.
+// An estimate of the memory that one stored log record takes besides its body.
 constexpr std::uint64_t kCopyBytes = 256;
 
-// A skip marker has the index and the term of the entry that it replaces, so the contents are compared too.
+// Returns whether `part` is a copy or a stub of the entry record `whole`. The contents are compared, because
+// the placeholder of a skipped entry has the same index and term as the entry that it replaces.
 bool is_part_of(const qlog::Record& part, const qlog::Record& whole) {
   if (part.kind == qlog::RecordKind::entry) return part.body == whole.body;
   return part.kind == qlog::RecordKind::entry_stub && part.body == qlog::encode_stub_body(whole.body);
@@ -38,13 +39,14 @@ void TailPool::add(NodeId node, const qlog::TailPage& page) {
     if (own != nullptr && run.ends_unreadable) own->last_parts[run.file.log] = 0;
   }
   shrink_window();
-  // Without the next entry, no round of the repair could make progress.
+  // The range of indexes whose records are kept must include the next entry to restore, or the repair could
+  // never make progress.
   INVARIANT(window_end_ >= next_, "the window ends at entry {}, before the next entry {}", window_end_,
             next_);
 }
 
-// A message record does not name its own term, only that of the previous entry. The two are equal, because
-// the first entry of a term has no messages.
+// Adds one log record. A record with messages stores only the term of the previous entry, which is also its
+// own, because the first entry of a term has no messages.
 void TailPool::add(LogId log, const qlog::Record& record, Cut* own) {
   const std::uint64_t previous = record.stamp.previous_term;
   const EntryId id{record.is_part() ? record.term() : previous, record.seq};
@@ -90,7 +92,7 @@ void TailPool::shrink_window() {
 EntryId TailPool::before_term(std::uint64_t term) const {
   const auto found = terms_.find(term);
   if (found == terms_.end() || found->second.previous == 0) return {};
-  // The callers walk towards the root of the tree, and would loop forever.
+  // Each term must follow a lower one, or the callers, which step back from term to term, would loop forever.
   INVARIANT(found->second.previous < term, "term {} continues term {}", term, found->second.previous);
   return {found->second.previous, found->second.first - 1};
 }
@@ -117,8 +119,9 @@ EntryId TailPool::newest_own(EntryId last) const {
   return cuts_.empty() ? last : newest_of(cuts_.begin()->second.ends, last);
 }
 
-// Uses the longest cut that continues the last one. After a crash during a repair, the last cut may hold only
-// the beginning of an earlier cut.
+// Recovery may have truncated this node's log several times, and keeps each removed end (a cut). This uses
+// the longest cut that extends the latest one, because after a crash during a repair, the latest may hold
+// only the beginning of an earlier one.
 std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   EntryId longest;
   for (const auto& [number, cut] : cuts_)
@@ -126,7 +129,8 @@ std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   return term_at(index, longest);
 }
 
-// Puts an entry together from its records. Returns null if one is missing, or they do not fit together.
+// Rebuilds a Raft entry from its log records. Returns null if a record is missing, or the records do not fit
+// together.
 EntryPtr TailPool::assemble(EntryId id) const {
   const qlog::Record* whole = nullptr;
   std::set<LogId> touched;

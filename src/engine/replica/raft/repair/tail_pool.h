@@ -16,43 +16,48 @@
 
 namespace queen::replica {
 
-// Identifies an entry, and so the whole log up to it. The more up-to-date log compares greater.
+// Identifies a Raft entry by term and index, and so the whole log up to it. Of two ids, the greater belongs
+// to the more up-to-date log.
 struct EntryId {
   std::uint64_t term = 0, index = 0;
   auto operator<=>(const EntryId&) const = default;
 };
 
-// Notes the terms of all records that it is given. It keeps the records themselves, each once, only for a
-// window of the lowest indexes. Does no I/O. Use it on one thread.
+// Collects log records from several nodes, and rebuilds entries from them. It notes the terms of all records,
+// but to bound memory it keeps the records themselves, each once, only for the lowest indexes (the window).
+// Does no I/O. Use it on one thread.
 class TailPool {
  public:
-  // The window takes about `bytes_max` of memory at most, but always includes the entry `next`.
+  // Keeps about `bytes_max` of records at most, but always those of the entry `next`, the first to restore.
   TailPool(NodeId self, std::uint64_t next, std::uint64_t bytes_max)
       : self_(self), next_(next), bytes_max_(bytes_max) {}
 
-  // Adds the next page of `node`, which was read with the cluster's marker. Safe on untrusted input.
+  // Adds the next page of log records from `node`. The page must have been read with the cluster's secret
+  // (Membership::marker), which tells real records from imitations. Safe on untrusted input.
   void add(NodeId node, const qlog::TailPage& page);
 
-  // Returns the highest index of any record that this node has cut, or 0.
+  // Returns the highest index of any record that this node's recovery has truncated from its logs, or 0.
   std::uint64_t last_cut_index() const { return last_cut_index_; }
-  // Returns the last index of the window, or UINT64_MAX if all records fit.
+  // Returns the highest entry index whose records are kept in memory, or UINT64_MAX if all records fit.
   std::uint64_t window_end() const { return window_end_; }
 
-  // The next two functions return the newest entry whose log is known to contain `last`, or else `last`.
-  // Records of that entry may be missing. newest_own() considers only this node's last cut, because an
-  // earlier cut may hold entries of a higher term that a leader has since overwritten.
+  // Returns the newest entry that is known to be in one log with `last`, or else `last`. Records of that
+  // entry may be missing. Considers only what this node's recovery truncated most recently, because an
+  // earlier truncation may have removed entries of a higher term that a leader has since overwritten.
   EntryId newest_own(EntryId last) const;
-  // Considers the records of all nodes.
+  // Returns the newest entry, among the records of all nodes, that is known to be in one log with `last`, or
+  // else `last`. Records of that entry may be missing.
   EntryId newest(EntryId last) const { return newest_of(ends_, last); }
 
   // Returns the entries that follow `last` in the log that ends with `goal`, up to the first that is
   // incomplete. Returns none unless that log is known to contain `last`.
   std::vector<EntryPtr> entries_after(EntryId last, EntryId goal) const;
-  // Returns the term at `index` in the log that this node has cut, or 0 if it is unknown.
+  // Returns the term that the entry at `index` had in this node's log before recovery truncated it, or 0 if
+  // it is unknown.
   std::uint64_t own_term_at(std::uint64_t index) const;
-  // Returns the last entry of this node's cut `number`, if the damage cannot hide further entries. That is so
-  // if all entries of the cut are complete, and each of its logs ends with an intact record that is the last
-  // that these entries wrote to that log.
+  // Returns the last entry that this node's log had before its truncation (cut) `number`, if the damage
+  // cannot hide further entries. That is so if all truncated entries are complete, and the truncated bytes of
+  // each log end with an intact record that is the last that these entries wrote to that log.
   std::optional<EntryId> proven_end(std::uint64_t number) const;
 
  private:
@@ -60,13 +65,14 @@ class TailPool {
   using Ends = std::map<std::uint64_t, std::uint64_t, std::greater<>>;
   struct Term {
     std::uint64_t first = UINT64_MAX;  // the lowest index that is known to have this term
-    // the term of the entry before `first`; 0 until the term's first entry is found
+    // The term of the entry before the first entry of this term; 0 until that first entry is found.
     std::uint64_t previous = 0;
   };
   struct Cut {
     EntryId base;
     Ends ends;
-    // For each log, the index of the entry part with which it ends, or 0 if it ends with anything else.
+    // For each log, the index of the entry whose closing record (the entry or its stub) ends the truncated
+    // bytes, or 0 if they end with anything else.
     std::map<LogId, std::uint64_t> last_parts;
     EntryId end() const { return ends.empty() ? base : EntryId{ends.begin()->first, ends.begin()->second}; }
   };
@@ -91,7 +97,9 @@ class TailPool {
   const std::uint64_t next_, bytes_max_;
   Ends ends_;
   std::map<std::uint64_t, Term> terms_;
-  std::map<std::uint64_t, Cut, std::greater<>> cuts_;  // of this node, by number
+  // What each truncation by recovery removed from this node's log, keyed by its sequence number, newest
+  // first.
+  std::map<std::uint64_t, Cut, std::greater<>> cuts_;
   std::map<Key, Copy> copies_;
   std::uint64_t bytes_ = 0, window_end_ = UINT64_MAX;
   std::uint64_t last_cut_index_ = 0;

@@ -13,7 +13,8 @@ struct TailReader {
   std::string directory;
   std::size_t page_bytes = Bounds().tail_page_bytes;
 
-  // `version` is that of the response. Blocks. Errors: see qlog::read_tail().
+  // Reads the page of log records that `request` asks for, and labels the response with `version`. Blocks.
+  // Errors: see qlog::read_tail().
   Result<TailResponse> read(const TailRequest& request, std::uint64_t version) const;
 };
 

@@ -8,14 +8,14 @@
 namespace queen::replica {
 namespace {
 
-// The pause between rounds, in election timeouts. A later round may find more, once a member has filled its
-// own holes.
+// The pause, in election timeouts, between two attempts to restore the end of the log. A later attempt may
+// find more, once another member has repaired its own files.
 constexpr std::int64_t kElectionsBetweenRounds = 10;
 
 }  // namespace
 
-// The first round waits half an election timeout for a leader to appear. That delays no election, because a
-// node does not vote during the first timeout after its start.
+// The first attempt at a repair waits half an election timeout for a leader to appear. That delays no
+// election, because a node does not vote during the first timeout after its start.
 TailRepair::TailRepair(Parts parts)
     : parts_(std::move(parts)),
       context_(parts_.context),
@@ -27,8 +27,8 @@ std::uint64_t TailRepair::on_asked() {
   return version_;
 }
 
-// Tail repair needs the cluster's marker. Without one the records have no stamps, and a member may be too old
-// to know the messages of a repair.
+// Returns whether the cluster has the secret (`marker`) that ends each log record. Without it, records behind
+// damaged bytes cannot be recognised, and a member may be too old to know the messages of a repair.
 bool TailRepair::is_enabled() const {
   return context_.consensus->last_membership().marker != 0;
 }
@@ -79,8 +79,9 @@ void TailRepair::tick(const Doubt& doubt) {
   context_.consensus->set_tail(tail_);
 }
 
-// Starts or continues a round. A node that has lost nothing runs one too when others are in doubt, because
-// its log may be the only one that their intact records continue.
+// Starts or continues an attempt (a round) to restore the end of the log from the members' records. A node
+// that has lost nothing takes part too when others may have lost entries, because its log may be the only one
+// that their intact records continue.
 void TailRepair::advance(const Doubt& doubt) {
   INVARIANT(!context_.consensus->status().leads, "the leader repairs its tail");
 
@@ -89,8 +90,8 @@ void TailRepair::advance(const Doubt& doubt) {
     if (doubt.term == 0 && !asked_ && parts_.peers.electorate().in_doubt.empty()) return;
     asked_ = false;
     const std::uint64_t last = context_.consensus->status().last.value;
-    // The pool may take half the budget of the entry cache, which without a leader holds little but the
-    // restored entries.
+    // The downloaded records may take half the memory budget of the entry cache, which without a leader holds
+    // little but the restored entries.
     round_.emplace(Round{TailPool(context_.self(), last + 1, context_.settings.cache_bytes_max / 2), last});
   }
 
@@ -112,7 +113,8 @@ void TailRepair::advance(const Doubt& doubt) {
 
   if (std::exchange(round_->unused_records, false) || voters_responded) restore(doubt, voters_responded);
 
-  // If the pool's window is used up, the next round begins at once, and fetches the records that did not fit.
+  // If all records that fitted in memory have been restored, start the next attempt at once, to fetch those
+  // that did not fit.
   if (context_.consensus->status().last.value >= round_->pool.window_end()) {
     asked_ = true;
     return round_.reset();
@@ -125,15 +127,16 @@ void TailRepair::advance(const Doubt& doubt) {
   next_round_us_ = context_.now_us() + kElectionsBetweenRounds * context_.settings.election_us;
 }
 
-// Requests the next page of `member`, or repeats an unanswered request. Returns true once it has sent all its
-// pages.
+// Requests the next page of log records from `member`, or repeats an unanswered request. Returns true once
+// the member has sent all its pages.
 bool TailRepair::download_from(NodeId member) {
   Download& download = round_->downloads[member];
   if (download.done || context_.now_us() < download.repeat_us) return download.done;
   if (download.id == 0) download.id = ++last_id_;
   download.repeat_us = context_.now_us() + context_.settings.election_us / 4;
 
-  // The cuts of this node determine up to which entry it needs the logs of the others.
+  // This node first reads what recovery truncated from its own log, because that determines up to which entry
+  // it needs the logs of the others.
   const bool own = member == context_.self();
   INVARIANT(own || round_->downloads.at(context_.self()).done,
             "tail repair asks node {} for records before it has read its own cuts", member.value);
@@ -165,8 +168,8 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   if (!round_ || !round_->downloads.contains(from)) return;
   Download& download = round_->downloads.at(from);
   if (download.id == 0 || download.id != response.id) return;
-  // The member has restarted or written entries since its last page. Its records may have moved, so the
-  // download starts again.
+  // The member has restarted or written entries since it sent the previous page of records. Positions in its
+  // files may have changed, so the download starts again.
   if (download.version != 0 && download.version != response.version) {
     download = {};
     return;
@@ -178,9 +181,10 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   download = {.version = response.version, .from = response.page.next, .done = !response.page.more};
 }
 
-// Appends the entries of this node's last cut first, because they are right whatever the silent members have.
-// Entries from other members or from earlier cuts are appended only once every voter has responded: a repair
-// removes nothing, so an outdated entry would block a newer log that arrives later.
+// Appends the rebuilt entries to the log. Those that this node's recovery truncated most recently come first,
+// because they are right whatever the silent members have. Entries from other members or from earlier
+// truncations are appended only once every voter has responded: a repair removes nothing, so an outdated
+// entry would block a newer log that arrives later.
 void TailRepair::restore(const Doubt& doubt, bool voters_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {
@@ -201,7 +205,7 @@ void TailRepair::append(EntryId goal) {
   if (entries.empty()) return;
   const EntryId end{entries.back()->term, entries.back()->index.value};
   if (!context_.consensus->restore(std::move(entries))) return;
-  // This node may have acknowledged what its log had, so a repair must only append.
+  // A repair must only append, because this node may have acknowledged the entries that its log already had.
   INVARIANT(context_.consensus->term_at({last.index}) == last.term,
             "tail repair has replaced entry {} of term {}", last.index, last.term);
 

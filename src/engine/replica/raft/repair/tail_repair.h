@@ -33,34 +33,39 @@ namespace queen::replica {
 // Use it on the Raft thread, except where noted.
 class TailRepair {
  public:
-  // The references outlive it.
+  // The dependencies of a TailRepair, which must outlive it.
   struct Parts {
     RaftContext& context;
     const PeerTracker& peers;
     Executor& loader;  // may block on the disk; stopped before this object is destroyed
     TailReader reader;
-    std::optional<qlog::KeptCut> cut;  // the cut of this start, if it is the only cause of the node's doubt
+    // The saved copy of what recovery truncated from the log at this start, unless the node may also lack
+    // entries from an earlier loss.
+    std::optional<qlog::KeptCut> cut;
   };
   explicit TailRepair(Parts parts);
 
-  // Call it after a flush.
+  // Advances the repair of the log's end while there is no leader. Call it every Raft tick, after
+  // Consensus::flush().
   void tick(const Doubt& doubt);
   void on_response(NodeId from, const TailResponse& response);
-  // Call it before every write to the log, with the last entry of the write. A write may move records, so
-  // this node stops serving them. The exception is a write of restored entries, which only continues the log
-  // and on a full volume may take long.
+  // Call it before every write to the log, with the last entry of the write. A write may move records in the
+  // files, so this node stops sending records to other members' repairs. The exception is a write of restored
+  // entries, which only appends and on a full volume may take long.
   void on_write(EntryId last) {
     if (last != restored_) version_ = 0;
   }
-  // Notes that another member is repairing its tail, and returns TailResponse::version, or 0 while this node
-  // has a leader or is writing its entries. Thread-safe.
+  // Call it when another member asks for records to restore the end of its log. Returns the version for the
+  // TailResponse, or 0 if this node must not respond because it has a leader or is writing entries.
+  // Thread-safe.
   std::uint64_t on_asked();
 
   // Returns the first entry that this node had synced and that no voter could restore, or 0.
   EntryIndex lost() const { return lost_; }
-  // Returns true while restored entries are not durable.
+  // Returns true while entries that the repair has appended to the log are not yet durable.
   bool writing() const;
-  // While votes in doubt wait for the repair, returns what it is doing, for an operator.
+  // Returns a text for the operator that says what the repair of the log's end is doing, or nullopt if it
+  // does not delay elections.
   std::optional<std::string> progress() const;
 
  private:
@@ -75,7 +80,9 @@ class TailRepair {
     std::uint64_t first_seq = 0;
     std::map<NodeId, Download> downloads = {};
     bool unused_records = false;
-    std::int64_t patient_until_us = 0;  // after this time, the round goes on without the silent members
+    // After this time, the repair uses the records that it has, without waiting for the members that have not
+    // responded.
+    std::int64_t patient_until_us = 0;
   };
   bool is_enabled() const;
   EntryId last_entry() const;
@@ -93,8 +100,10 @@ class TailRepair {
   std::int64_t next_round_us_;
   bool reading_ = false, reported_ = false;
   EntryIndex lost_;
-  EntryId restored_;       // the last entry that this object has appended
-  std::uint64_t last_id_;  // the last request id or version; starts at random, so that processes differ
+  EntryId restored_;  // the last entry that the repair has appended to the log
+  // The counter from which request ids and response versions are drawn. It starts at random, so that the
+  // values differ after a restart.
+  std::uint64_t last_id_;
   std::atomic<std::uint64_t> version_{0};
   std::atomic<bool> asked_{false};
 };

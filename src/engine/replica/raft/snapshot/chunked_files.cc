@@ -8,8 +8,8 @@ namespace queen::replica {
 namespace {
 
 constexpr std::uint64_t kStagedFilesMax = 10'000'000;
-// A staged file is synced after this many bytes. Short syncs do not hold up the log's own syncs on the same
-// volume.
+// A file of a snapshot that is being received is synced after this many bytes. Short syncs do not hold up the
+// log's own syncs on the same volume.
 constexpr std::uint64_t kStagedUnsyncedBytesMax = 16ULL << 20;
 
 }  // namespace
@@ -35,8 +35,9 @@ Status ChunkedFiles::add(const TreeEntry& entry) {
   return {};
 }
 
-// A linked log file shrinks when its preallocated zeros or its uncommitted entries are truncated. The missing
-// bytes are sent as zeros; the receiver's verification fails if the snapshot needed them.
+// Reads one chunk of the snapshot. Its log files are hard links to live files, which shrink when their
+// preallocated zeros or uncommitted entries are truncated. The missing bytes are sent as zeros; the
+// receiver's verification fails if the snapshot needed them.
 Result<Chunk> ChunkedFiles::read(std::uint64_t number) const {
   const Extent& extent = chunks_[number];
   Chunk chunk{.last = number + 1 == chunks_.size(), .pieces = {}};

@@ -17,7 +17,7 @@ struct SnapshotFile {
   std::uint64_t bytes = 0;
 };
 
-// Not thread-safe. add() and read() block on the disk.
+// Divides the files of a snapshot into numbered chunks. Not thread-safe. add() and read() block on the disk.
 class ChunkedFiles {
  public:
   ChunkedFiles(disk::Disk& disk, std::string directory, const Bounds& bounds = {})
@@ -26,10 +26,10 @@ class ChunkedFiles {
         chunk_bytes_max_(bounds.chunk_bytes),
         pieces_max_(bounds.chunk_pieces) {}
 
-  // Adds a file to the chunks; use it as the TreeVisitor of directory(). The file is sent with its present
-  // length, although a linked log file may still grow.
+  // Adds a file to the snapshot's chunks; call it for each entry of walk_tree() over directory(). The file is
+  // sent with its present length, although a hard link to a live log file may still grow.
   Status add(const TreeEntry& entry);
-  // `number` is below chunk_count(). Errors: not_found, unavailable.
+  // Reads the chunk `number`, which must be below chunk_count(). Errors: not_found, unavailable.
   Result<Chunk> read(std::uint64_t number) const;
 
   const std::string& directory() const { return directory_; }
@@ -38,8 +38,8 @@ class ChunkedFiles {
   std::uint64_t bytes() const { return bytes_; }
 
  private:
-  // The contents of one chunk: `pieces` pieces of consecutive files. Only the first piece can begin within a
-  // file.
+  // The contents of one chunk of a snapshot: a byte range from each of `pieces` consecutive files. Only the
+  // first range can begin in the middle of its file.
   struct Extent {
     std::size_t first_file = 0;
     std::uint64_t first_offset = 0;
@@ -60,14 +60,15 @@ class ChunkedFiles {
 // Not thread-safe. Syncs the files, but not their directories. Unusable after an error.
 class StagingWriter {
  public:
-  // `bytes` is the size of the snapshot, as it was offered.
+  // `bytes` is the total size of the snapshot, as the sender announced it.
   StagingWriter(disk::Disk& disk, std::string directory, std::uint64_t bytes)
       : disk_(disk), directory_(std::move(directory)), bytes_left_(bytes) {}
 
-  // `piece` must start a new file or continue the previous piece. Errors: corrupt (it does neither, or the
-  // snapshot is larger than offered), full, unavailable.
+  // Writes a received byte range of a snapshot file. `piece` must start a new file or continue the previous
+  // piece. Errors: corrupt (it does neither, or the snapshot is larger than announced), full, unavailable.
   Status write(const FilePiece& piece);
-  // Syncs the last file. Errors: corrupt (the snapshot is smaller than offered), full, unavailable.
+  // Syncs the last file of the received snapshot. Errors: corrupt (the snapshot is smaller than announced),
+  // full, unavailable.
   Status finish();
 
  private:
@@ -78,9 +79,10 @@ class StagingWriter {
   const std::string directory_;
   std::uint64_t bytes_left_;
   std::uint64_t files_ = 0;
-  std::unique_ptr<disk::File> file_;  // the file of the previous piece
+  std::unique_ptr<disk::File> file_;  // the file to which write() last wrote
   std::string path_;
-  std::uint64_t written_bytes_ = 0, synced_bytes_ = 0;  // of file_
+  // How many bytes of `file_` have been written, and how many of those are synced.
+  std::uint64_t written_bytes_ = 0, synced_bytes_ = 0;
 };
 
 }  // namespace queen::replica

@@ -13,7 +13,7 @@ class TreeWalk {
 
   bool finished() const { return started_ && stack_.empty(); }
 
-  // Visits a bounded number of entries.
+  // Continues the walk of the directory tree, for at most kEntriesPerTask files and directories.
   Status advance() {
     if (!std::exchange(started_, true)) {
       auto listed = push_contents(root_, "");
@@ -49,7 +49,7 @@ class TreeWalk {
   const std::string root_;
   const TreeVisitor visit_;
   bool started_ = false;
-  std::vector<TreeEntry> stack_;  // the next entry is at the back
+  std::vector<TreeEntry> stack_;  // the files and directories still to visit; the next is at the back
 };
 
 void continue_walk(Executor& executor, std::unique_ptr<TreeWalk> tree, UniqueFunction<void(Status)> finish) {

@@ -17,16 +17,18 @@ struct TreeEntry {
   // A directory is visited before and after its contents.
   enum class Kind : std::uint8_t { file, directory_begin, directory_end };
   Kind kind = Kind::file;
-  std::string path;      // starts with the root
-  std::string relative;  // to the root
+  std::string path;      // the full path, which begins with the root directory of the walk
+  std::string relative;  // the path relative to the root directory of the walk
 };
-// An error ends the walk. The visitor may remove the file or the ended directory that it is given.
+// Called for each file and directory of a tree walk; an error ends the walk. It may remove the file that it
+// is given, or a directory at `directory_end`.
 using TreeVisitor = std::function<Status(const TreeEntry&)>;
 
 // Visits everything below `root`, depth first and by name. A missing root counts as empty. Errors: those of
 // the disk and of `visit`.
 Status walk_tree(disk::Disk& disk, const std::string& root, const TreeVisitor& visit);
-// Like the function above, but in short tasks on `executor`, where `done` runs too.
+// Visits everything below `root`, depth first and by name, in short tasks on `executor`. `done` then runs
+// there with the result.
 void walk_tree(disk::Disk& disk, Executor& executor, const std::string& root, TreeVisitor visit,
                UniqueFunction<void(Status)> done);
 

@@ -83,8 +83,8 @@ Result<std::optional<std::string>> find_pending_snapshot(disk::Disk& disk, const
 
 Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger log,
                         CrashPoints* crash_points) {
-  // A killed process may have created or removed snapshot.pending without syncing the directory. A power loss
-  // must not undo that after this call has acted on it.
+  // Sync the directory, because a killed process may have created or removed the file snapshot.pending
+  // without doing so. A power loss must not undo that change after this call has acted on it.
   if (auto synced = disk.sync_dir(directory); !synced) return synced;
   const auto pending = load_pending_snapshot(disk, directory);
   if (!pending) return pending.error();

@@ -54,7 +54,7 @@ struct SnapshotFormat {
     in.template sized<std::uint16_t>(failure.text);
     in.require(failure.text.size() <= kFailureTextBytesMax);
   }
-  // On the wire, the kind of a body is its index in the variant plus 1.
+  // On the wire, the type of the message's body is encoded as its index in the variant plus 1.
   template <wire::Is<SnapshotMessage> Message>
   static void layout(auto& io, Message& message) {
     auto kind = static_cast<std::uint8_t>(message.body.index() + 1);

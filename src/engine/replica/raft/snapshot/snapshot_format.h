@@ -13,14 +13,15 @@
 
 namespace queen::replica {
 
-inline constexpr std::size_t kChunkBytesMax = 1 << 20;  // file contents in one chunk
+// The most bytes of file contents in one chunk of a snapshot.
+inline constexpr std::size_t kChunkBytesMax = 1 << 20;
 inline constexpr std::size_t kChunkPiecesMax = 64;
 inline constexpr std::size_t kSnapshotPathBytesMax = 255;
 inline constexpr std::size_t kFailureTextBytesMax = 1024;
 
-// Consecutive bytes of one file. An empty file is one empty piece.
+// Consecutive bytes of one file of a snapshot. An empty file is sent as one piece without bytes.
 struct FilePiece {
-  std::string path;  // see is_snapshot_path()
+  std::string path;  // relative to the snapshot's directory; must pass is_snapshot_path()
   std::uint64_t offset = 0;
   Bytes bytes;
   bool operator==(const FilePiece&) const = default;
@@ -32,25 +33,25 @@ struct ChunkRequest {
 BOOST_DESCRIBE_STRUCT(ChunkRequest, (), ())
 struct Chunk {
   bool last = false;
-  std::vector<FilePiece> pieces;  // 1 to kChunkPiecesMax
+  std::vector<FilePiece> pieces;  // the chunk's byte ranges of files; at least 1, at most kChunkPiecesMax
   bool operator==(const Chunk&) const = default;
 };
-// The sender cannot serve a request.
+// The response of a snapshot's sender that cannot supply the requested chunk.
 struct ChunkFailure {
   bool released = false;  // true: the sender no longer has the snapshot; false: it could not read it
-  std::string text;       // cut to kFailureTextBytesMax when encoded
+  std::string text;       // the reason for the failure; truncated to kFailureTextBytesMax when encoded
   bool operator==(const ChunkFailure&) const = default;
 };
 
 struct SnapshotMessage {
   std::uint64_t snapshot_id = 0;
-  std::uint64_t chunk_number = 0;  // from 0
+  std::uint64_t chunk_number = 0;  // the chunks of a snapshot are numbered from 0
   std::variant<ChunkRequest, Chunk, ChunkFailure> body;
   bool operator==(const SnapshotMessage&) const = default;
 };
 
-// Returns true if `path` is `store` or `qlog` followed by one or two names. A name consists of letters,
-// digits, `.`, `_` and `-`, and does not start with a dot.
+// Returns true if `path` is `store` or `qlog` followed by one or two more path components. Each consists of
+// letters, digits, `.`, `_` and `-`, and does not start with a dot.
 bool is_snapshot_path(std::string_view path);
 
 Bytes encode_snapshot_message(const SnapshotMessage& message);
@@ -60,19 +61,20 @@ Result<SnapshotMessage> decode_snapshot_message(BytesView bytes);
 
 // A received and verified snapshot.
 struct StagedSnapshot {
-  std::uint64_t staging_id = 0;  // names its directory
+  std::uint64_t staging_id = 0;  // the number in the name of the directory that holds the snapshot
   EntryIndex index;
   std::uint64_t term = 0;
-  std::uint64_t files = 0, bytes = 0;  // in its directory
+  std::uint64_t files = 0, bytes = 0;  // the number and the total size of the snapshot's files
   bool operator==(const StagedSnapshot&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(StagedSnapshot, (), (staging_id, index, term, files, bytes))
 
 Bytes encode_staged_snapshot(const StagedSnapshot& staged);
-// Errors: corrupt.
+// Decodes the contents of the file snapshot.pending. Errors: corrupt.
 Result<StagedSnapshot> decode_staged_snapshot(BytesView bytes);
 
-// Paths in the data directory `directory`.
+// These functions return the paths of the files and directories for snapshots within the data directory
+// `directory`.
 std::string pending_snapshot_path(const std::string& directory);
 std::string snapshots_directory(const std::string& directory);
 std::string outgoing_directory(const std::string& directory, std::uint64_t snapshot_id);

@@ -5,12 +5,12 @@
 namespace queen::replica {
 namespace {
 
-// The pause after a failed snapshot, because copying a whole replica is expensive. On the leader it doubles
-// with each further failure.
+// The pause before a failed snapshot is tried again, because copying a whole replica is expensive. On the
+// leader it doubles with each further failure.
 constexpr std::int64_t kSnapshotRetryUs = 2'000'000;
 constexpr int kSnapshotRetryDoublingsMax = 4;
-// A snapshot's hard links keep reclaimed files on the disk, so it is released if its member stays silent this
-// long.
+// A snapshot is deleted if the member that it was made for stays silent this long, because its hard links
+// keep the space of deleted log files in use.
 constexpr std::int64_t kSnapshotIdleUs = 60'000'000;
 
 }  // namespace
@@ -61,7 +61,8 @@ bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const Member* member = context_.membership().find(to);
   if (!status.leads || member == nullptr || takes_too_much_room(to, target)) return true;
 
-  // A member whose disk hangs keeps asking for its snapshot without fetching it.
+  // Give up a snapshot of which no chunk has been requested for this long. A member whose disk hangs still
+  // responds to the leader, so raft-rs keeps asking for the snapshot.
   const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
   if (target.offer && context_.now_us() - target.progress_us > hold_us) return true;
 
@@ -99,7 +100,7 @@ void SnapshotOffers::tick() {
   }
 }
 
-// The snapshot must include the entry that added the member.
+// Starts to create a snapshot for the member `to`. It must include the entry that added that member.
 void SnapshotOffers::prepare(NodeId to) {
   const EntryIndex index_min = std::max(context_.consensus->status().purged, context_.membership().index);
   snapshots_.prepare(to, index_min, [this, to](Result<SnapshotOffer> offer) {
@@ -115,7 +116,7 @@ void SnapshotOffers::on_prepared(NodeId to, const Result<SnapshotOffer>& offer) 
     return retry_later(target);
   }
 
-  if (obsolete(to, target)) return;  // the next tick releases it
+  if (obsolete(to, target)) return;  // the next tick() deletes the unneeded snapshot
   target.offer = *offer;
   context_.learner_hold.keep_after(offer->index);
   target.progress_us = context_.now_us();

@@ -12,44 +12,49 @@ namespace queen::replica {
 
 class SnapshotOffers {
  public:
-  // Called on the Raft thread.
+  // The callbacks of SnapshotOffers, which are called on the Raft thread.
   struct Events {
-    // A snapshot for a member could not be made or loaded.
+    // Called when a snapshot for a member could not be made, or the member could not load it.
     std::function<void()> on_failed;
-    // A snapshot that this node still needs has been fetched, or does not fit on its volume.
+    // on_staged is called when a snapshot that this node still needs has been downloaded, and on_no_space
+    // when it does not fit on the volume.
     std::function<void(const SnapshotOffer&)> on_staged;
     std::function<void(const SnapshotOffer&)> on_no_space;
   };
-  // The references outlive it.
+  // `context` and `snapshots` must outlive this object.
   SnapshotOffers(RaftContext& context, Snapshots& snapshots, Events events)
       : context_(context), snapshots_(snapshots), events_(std::move(events)) {}
 
-  // On the leader. See ConsensusHost::snapshot_for() and offer_snapshot().
+  // On the leader, index_for() asks for a snapshot for the member `to`, and returns its last index, or 0
+  // until it is ready. offer() then tells the member that it can download the snapshot.
   EntryIndex index_for(NodeId to);
   void offer(NodeId to);
-  // `from` has requested a chunk.
+  // Records that the member `from` has requested a chunk of its snapshot.
   void on_progress(NodeId from);
   void on_failed(NodeId from, const SnapshotFailed& failed);
   // Prepares the snapshots that were asked for, and releases those that are no longer needed.
   void tick();
-  // Returns the highest index that may be purged. A member is silent while it restarts to load its snapshot,
-  // and then needs the entries after it.
+  // Returns the index up to which the Raft log may be dropped without losing entries that follow an offered
+  // snapshot. A member is silent while it restarts to load its snapshot, and then needs those entries.
   EntryIndex purge_limit() const;
   std::uint64_t offered() const { return offered_; }
 
-  // On a follower.
+  // On a follower, starts to download the snapshot that the leader offers, if this node needs it.
   void on_offer(NodeId from, const SnapshotOffer& offer);
   bool loading() const { return loading_; }
 
  private:
   struct Target {
-    std::int64_t wanted_us = 0;    // when raft-rs last asked for a snapshot for this member
-    std::int64_t progress_us = 0;  // when the offer was made, or a chunk was last requested
+    std::int64_t wanted_us = 0;  // when raft-rs last asked for a snapshot for this member
+    // When the snapshot became ready, or the member last requested a chunk of it.
+    std::int64_t progress_us = 0;
     std::int64_t retry_us = 0;
     int failures = 0;
     bool preparing = false;
-    bool begun_with_space = false;   // every voter had space when the snapshot was begun
-    std::uint64_t directory_id = 0;  // of the member when its snapshot was begun; 0 = not begun
+    // True if every voter was below its disk limit when the creation of the snapshot began.
+    bool begun_with_space = false;
+    // The id of the member's data directory when the creation of its snapshot began; 0 = not begun.
+    std::uint64_t directory_id = 0;
     std::optional<SnapshotOffer> offer;
   };
   void retry_later(Target& target);

@@ -18,7 +18,7 @@
 namespace queen::replica {
 namespace {
 
-// Removes a snapshot in tasks on the executor. A failure is only logged.
+// Deletes the directory of a snapshot in the background. A failure is only logged.
 void remove_snapshot(
     Snapshots::Parts& parts, const std::string& directory, UniqueFunction<void()> done = [] {}) {
   remove_tree(parts.disk, parts.executor, directory,
@@ -34,7 +34,8 @@ class SnapshotSender {
  public:
   explicit SnapshotSender(Snapshots::Parts& parts) : parts_(parts) {}
 
-  // See Snapshots::prepare() and Snapshots::release().
+  // prepare() creates a snapshot for the node `to` to download, and release() deletes it. See the methods of
+  // Snapshots with the same names.
   void prepare(NodeId to, EntryIndex index_min, UniqueFunction<void(Result<SnapshotOffer>)> done);
   void release(NodeId to);
 
@@ -48,7 +49,8 @@ class SnapshotSender {
     UniqueFunction<void(Result<SnapshotOffer>)> done;
     bool ready = false;
   };
-  // An Outgoing is shared with the tasks that prepare it, because they continue after release().
+  // A snapshot for another node. The tasks that create it share ownership, because they continue after
+  // release().
   using OutgoingPtr = std::shared_ptr<Outgoing>;
 
   void on_created(const OutgoingPtr& outgoing, const Result<SnapshotStorage::Position>& position);
@@ -111,7 +113,8 @@ void SnapshotSender::finish_preparing(const OutgoingPtr& outgoing, Status status
 void SnapshotSender::release(NodeId to) {
   const auto found = outgoing_.find(to);
   if (found == outgoing_.end()) return;
-  // A snapshot that is not ready is still being written, and finish_preparing() removes it.
+  // Delete the snapshot only if it is complete. Otherwise it is still being written, and finish_preparing()
+  // deletes it.
   if (found->second->ready) remove_snapshot(parts_, found->second->files.directory());
   outgoing_.erase(found);
 }
@@ -122,7 +125,9 @@ void SnapshotSender::on_request(NodeId from, std::uint64_t snapshot_id, std::uin
   if (found == outgoing_.end() || !found->second->ready || found->second->offer.id != snapshot_id) {
     response.body = ChunkFailure{.released = true, .text = "the snapshot was released"};
   } else if (chunk_number >= found->second->files.chunk_count()) {
-    return;  // the receiver requests ahead without knowing the number of chunks
+    // Ignore a request beyond the last chunk: the receiver requests ahead without knowing the number of
+    // chunks.
+    return;
   } else if (auto chunk = found->second->files.read(chunk_number)) {
     response.body = std::move(*chunk);
   } else {
@@ -131,18 +136,19 @@ void SnapshotSender::on_request(NodeId from, std::uint64_t snapshot_id, std::uin
   parts_.send(from, encode_snapshot_message(response));
 }
 
-// The receiving side of snapshots: requests the chunks, stages them, and has the result verified.
-// Use it on the executor of `parts`, which must outlive it.
+// The receiving side of snapshots: requests the chunks, writes them to a temporary directory, and has the
+// result verified. Use it on the executor of `parts`, which must outlive it.
 class SnapshotReceiver {
  public:
   using Done = UniqueFunction<void(Result<StagedSnapshot>)>;
 
   explicit SnapshotReceiver(Snapshots::Parts& parts) : parts_(parts) {}
 
-  // As Snapshots::fetch().
+  // Downloads and verifies the snapshot that `from` has offered; see Snapshots::fetch().
   void fetch(NodeId from, const SnapshotOffer& offer, Done done);
 
-  // Takes a chunk or a failure. Ignores those that belong to no running fetch.
+  // Handles the sender's response to a request for a snapshot chunk. Ignores responses that do not belong to
+  // the running download.
   void on_response(NodeId from, SnapshotMessage message);
 
  private:
@@ -151,14 +157,16 @@ class SnapshotReceiver {
     SnapshotOffer offer;
     StagedSnapshot staged;
     std::string directory;
-    std::optional<StagingWriter> writer;   // set while chunks are expected
-    std::uint64_t next_chunk = 0;          // the next one to write
-    std::map<std::uint64_t, Chunk> early;  // received ahead of next_chunk
-    // Ticks are counted instead of time, so that a slow local disk is not mistaken for a silent sender.
-    std::uint32_t idle_ticks = 0;     // since the last new chunk
-    std::uint32_t waited_ticks = 0;   // since the last chunk or repeated request
-    std::uint32_t retry_ticks = 0;    // to wait before a request is repeated
-    std::int64_t paced_until_us = 0;  // when the last request that the rate limit has delayed is sent
+    std::optional<StagingWriter> writer;   // writes the received chunks; set while more are expected
+    std::uint64_t next_chunk = 0;          // the next chunk of the snapshot to write
+    std::map<std::uint64_t, Chunk> early;  // chunks that overtook `next_chunk`, by chunk number
+    // The download's timeouts count timer ticks instead of elapsed time, so that a slow local disk is not
+    // mistaken for a silent sender.
+    std::uint32_t idle_ticks = 0;    // ticks since a new chunk last arrived
+    std::uint32_t waited_ticks = 0;  // ticks since a chunk last arrived or a request was repeated
+    std::uint32_t retry_ticks = 0;   // ticks to wait before the request for a chunk is repeated
+    // The time at which the last chunk request that the download's rate limit has delayed will be sent.
+    std::int64_t paced_until_us = 0;
     Done done;
   };
 
@@ -175,7 +183,7 @@ class SnapshotReceiver {
   void fail(Error error);
 
   Snapshots::Parts& parts_;
-  std::unique_ptr<Fetch> fetch_;  // null while none is running
+  std::unique_ptr<Fetch> fetch_;  // the running download of a snapshot; null if there is none
 };
 
 constexpr std::int64_t kFetchTickUs = 250'000;
@@ -235,7 +243,8 @@ void SnapshotReceiver::tick() {
   if (++fetch_->idle_ticks > kFetchIdleTicksMax)
     return fail({Errc::unavailable, fmt::format("node {} sent no snapshot data for {} s", fetch_->from.value,
                                                 kFetchIdleTicksMax * kFetchTickUs / 1'000'000)});
-  // The chunk may only be late, and duplicates would congest a slow link: repeat one request, and back off.
+  // The missing chunk may only be late, and duplicates would congest a slow link. So repeat only one request,
+  // and double the wait before the next repeat.
   if (++fetch_->waited_ticks >= fetch_->retry_ticks) {
     request(fetch_->next_chunk);
     fetch_->waited_ticks = 0;
@@ -276,7 +285,8 @@ Status SnapshotReceiver::write_chunk(const Chunk& chunk) {
   return chunk.last ? fetch_->writer->finish() : Status();
 }
 
-// Verification may change the directory, so it is synced and measured afterwards.
+// Verifies the downloaded snapshot, and then syncs and counts its files. The order matters, because
+// verification may change the files.
 void SnapshotReceiver::verify() {
   fetch_->writer.reset();
   auto verified = parts_.storage.verify(fetch_->directory, {fetch_->offer.index, fetch_->offer.term});
@@ -346,8 +356,9 @@ class SnapshotsImpl final : public Snapshots {
     });
   }
 
-  // The staged snapshot is forgotten before snapshot.pending is written. Even a failed write may leave that
-  // file in place, and discard() must then not delete the snapshot that it names.
+  // Writes the file snapshot.pending, which makes the next start install the downloaded snapshot. `staged_`
+  // is cleared first: even a failed write may leave that file in place, and discard() must then not delete
+  // the snapshot that it names.
   Status activate() override {
     const auto staged = exchange_staged(std::nullopt);
     if (!staged) return Error{Errc::not_found, "no snapshot is staged"};
@@ -381,7 +392,8 @@ class SnapshotsImpl final : public Snapshots {
   }
 
  private:
-  // The most messages that may wait for the executor. Further ones are dropped, and the receiver asks again.
+  // The most snapshot messages that may wait to be handled. Further ones are dropped, and the downloading
+  // node asks again.
   static constexpr std::size_t kQueuedMessagesMax = 32;
 
   std::optional<StagedSnapshot> exchange_staged(std::optional<StagedSnapshot> staged) {
@@ -394,7 +406,8 @@ class SnapshotsImpl final : public Snapshots {
   SnapshotReceiver receiver_{parts_};
   std::atomic<std::size_t> queued_messages_{0};
   Mutex mutex_;
-  std::optional<StagedSnapshot> staged_ GUARDED_BY(mutex_);  // fetched, and neither activated nor discarded
+  // The snapshot that has been downloaded and verified, until activate() or discard() is called.
+  std::optional<StagedSnapshot> staged_ GUARDED_BY(mutex_);
 };
 
 }  // namespace

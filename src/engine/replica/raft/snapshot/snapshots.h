@@ -40,8 +40,8 @@
 namespace queen::replica {
 
 struct SnapshotOffer {
-  std::uint64_t id = 0;  // random
-  EntryIndex index;      // the last entry that it includes
+  std::uint64_t id = 0;  // a random number that identifies the snapshot
+  EntryIndex index;      // the last log entry that the snapshot includes
   std::uint64_t term = 0;
   std::uint64_t bytes = 0;
 };
@@ -59,12 +59,13 @@ class SnapshotStorage {
   // be committed. `done` runs on any thread. Errors: corrupt (this node has damage), full, unavailable.
   virtual void create(const std::string& directory, EntryIndex index_min,
                       UniqueFunction<void(Result<Position>)> done) = 0;
-  // Checks that a node could start from the received `directory`, at `position`, and removes the later
-  // entries from it. Blocks, and syncs the files that it changes. Errors: corrupt, full, unavailable.
+  // Checks that a node could start from the snapshot that was received in `directory`, and removes from its
+  // logs the entries after `position`. Blocks, and syncs the files that it changes. Errors: corrupt, full,
+  // unavailable.
   virtual Status verify(const std::string& directory, Position position) = 0;
 };
 
-// Thread-safe; only activate() blocks. Callbacks run on the executor.
+// Transfers snapshots between nodes. Thread-safe; only activate() blocks. Callbacks run on Parts::executor.
 class Snapshots {
  public:
   struct Parts {
@@ -73,11 +74,12 @@ class Snapshots {
     SnapshotStorage& storage;
     Executor& executor;  // may block on the disk; stopped before this object is destroyed
     Random& random;
-    // Sends to on_message() of another node. Messages may be lost.
+    // Sends a message to another node, where Snapshots::on_message() receives it. Messages may be lost.
     std::function<bool(NodeId, BytesView)> send;
     Logger log;
     CrashPoints* crash_points = nullptr;
-    std::uint64_t fetch_bytes_per_s = 0;  // after the first few chunks; 0 = no limit
+    // The rate limit for downloading a snapshot, which applies after the first few chunks; 0 = no limit.
+    std::uint64_t fetch_bytes_per_s = 0;
     Bounds bounds = {};
   };
   static std::unique_ptr<Snapshots> make(Parts parts);
@@ -92,23 +94,24 @@ class Snapshots {
   // remains. Errors: busy (another is running), corrupt, full, not_found (released), unavailable (the sender
   // stopped responding).
   virtual void fetch(NodeId from, SnapshotOffer offer, UniqueFunction<void(Status)> done) = 0;
-  // After a successful fetch(): makes the next start install the snapshot. Durable on return. Errors:
-  // not_found (nothing is staged); after any other the next start may still install it, so the node must
-  // stop.
+  // After a successful fetch(), makes the next start install the snapshot. Durable on return. Errors:
+  // not_found (no snapshot has been downloaded). After any other error the next start may still install it,
+  // so the node must stop.
   virtual Status activate() = 0;
   // After a successful fetch(): deletes the snapshot.
   virtual void discard() = 0;
 
-  // Errors: invalid (malformed).
+  // Handles another node's request for a snapshot chunk, or its response to one. Errors: invalid (malformed).
   virtual Status on_message(NodeId from, BytesView message) = 0;
 };
 
-// Call at startup, with the data directory locked and before the store is opened. Replaces store/ and qlog/
-// with an activated snapshot, sets the purge point to its index, and deletes what is left of other snapshots.
-// After a crash the next call continues. Errors: corrupt, unavailable.
+// Call at startup, with the data directory locked and before the store is opened. If Snapshots::activate()
+// was called, replaces store/ and qlog/ with that snapshot and marks the Raft log as purged up to its index.
+// Deletes what is left of other snapshots. After a crash the next call continues. Errors: corrupt,
+// unavailable.
 Status install_snapshot(disk::Disk& disk, const std::string& directory, Logger log,
                         CrashPoints* crash_points = nullptr);
-// Only deletes what is left of snapshots, for a node without Raft. Errors are logged.
+// Deletes the leftover files of snapshots without installing any, for a node without Raft. Errors are logged.
 void remove_snapshots(disk::Disk& disk, const std::string& directory, Logger log);
 
 // For tools: returns the directory with the store/ and qlog/ of the snapshot that install_snapshot() would
