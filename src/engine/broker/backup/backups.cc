@@ -19,8 +19,8 @@ std::unique_ptr<Attachment> Backups::attach(std::size_t group, SnapshotSource& s
   return std::make_unique<Source>(*this, group);
 }
 
-// Removes the backups of a replica that is closing. It waits for those that are being created or removed,
-// because they use the replica's directory.
+// Removes the backups of a Raft group whose replica is closing. It waits for backups that are being created
+// or removed, because they use the replica's directory.
 Task<void> Backups::detach(std::size_t group) {
   constexpr std::int64_t kPollUs = 20'000;
 
@@ -77,7 +77,8 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
   co_return Created{backup->id, std::move(manifest)};
 }
 
-// Each snapshot is in the directory of its group, because a hard link cannot leave its volume.
+// Creates the snapshot of one Raft group for a backup. It is stored under that group's own directory, because
+// it consists of hard links, which cannot cross volumes.
 Task<RequestResult<GroupSnapshot>> Backups::snapshot_group(Backup& backup, std::size_t group) {
   if (!sources_.contains(group))
     co_return RequestError{ErrorCode::retry,
@@ -148,7 +149,8 @@ Task<void> Backups::expire_when_idle(BackupPtr backup) {
   co_await remove(backup);
 }
 
-// The backup counts against kOpenMax until the files of its last group are gone.
+// Deletes the files of a backup. It counts against the limit of kOpenMax open backups until all its files are
+// gone.
 Task<void> Backups::remove(BackupPtr backup) {
   backup->readable = false;
   for (; !backup->groups.empty(); backup->groups.pop_back()) {

@@ -15,8 +15,9 @@
 
 namespace queen::broker {
 
-// Thread-safe; no method but stop() blocks. Tasks end on the executor. The next start of the node removes
-// the files of the backups that were not released.
+// Creates backups and serves their download. Thread-safe; no method but stop() blocks. The returned tasks
+// complete on Parts::executor. The next start of the node removes the files of the backups that were not
+// released.
 class Backups {
  public:
   static constexpr std::size_t kOpenMax = 2;
@@ -28,42 +29,46 @@ class Backups {
     Random& random;
     std::int64_t idle_us = 0;  // a backup that is not read for this long is released
     Logger log;
-    std::unique_ptr<Executor> executor;  // blocks on the disk
+    std::unique_ptr<Executor> executor;  // runs the work of backups, and may block on the disk
   };
   explicit Backups(Parts parts) : parts_(std::move(parts)) {}
   ~Backups() { stop(); }
 
-  // Offers the group's snapshots for backups. Releasing the result ends the backups of the group. If the
-  // result is not released, `source` must be stopped after stop() and before this object is destroyed.
+  // Registers `source` as the maker of the Raft group's snapshots. Releasing the returned attachment removes
+  // that group's backups. If it is not released, `source` must be stopped after stop() and before this object
+  // is destroyed.
   std::unique_ptr<Attachment> attach(std::size_t group, SnapshotSource& source);
 
   struct Created {
     std::string id;
     BackupManifest manifest;
   };
-  // Errors: `overloaded` (kOpenMax are open), `bad_request` (a group other than 0 without placement), and as
-  // SnapshotSource::create().
+  // Creates a backup of all Raft groups or, if the groups are spread over different nodes (placement), of
+  // `first_group` alone. Errors: `overloaded` (kOpenMax backups are open), `bad_request` (a group other than
+  // 0 without placement), and as SnapshotSource::create().
   Task<RequestResult<Created>> create(std::size_t first_group);
-  // Returns an encoded replica::SnapshotMessage with a Chunk. The chunks of all groups are numbered together,
-  // from 0. Errors: `no_such_backup`, `bad_request` (no such chunk), `retry`.
+  // Returns one chunk of the files of the backup `id`, as an encoded replica::SnapshotMessage. Chunks are
+  // numbered from 0, consecutively across the backup's Raft groups. Errors: `no_such_backup`, `bad_request`
+  // (no such chunk), `retry`.
   Task<RequestResult<Bytes>> read(std::string id, std::uint64_t chunk_number);
   // Removes the files of the backup. Errors: `no_such_backup`.
   Task<RequestResult<void>> release(std::string id);
 
-  // Drops the calls that have not completed. Idempotent.
+  // Stops the executor, so that pending calls of create(), read() and release() never complete. Idempotent.
   void stop() { parts_.executor->stop(); }
 
  private:
   class Source;
   struct Backup {
     std::size_t first_group = 0;
-    std::uint64_t number = 0;  // random; names the directories
+    std::uint64_t number = 0;  // a random number from which the backup's id and directory names are made
     std::string id;
-    std::vector<replica::ChunkedFiles> groups;  // the files of each group whose snapshot has begun
-    bool readable = false;                      // false while it is created or removed
+    // The snapshot files of each Raft group, including the one whose snapshot is being created.
+    std::vector<replica::ChunkedFiles> groups;
+    bool readable = false;  // false while the backup is being created or removed
     std::int64_t last_read_us = 0;
   };
-  // Shared with the tasks that create, expire and remove it.
+  // A backup is owned jointly by `open_` and by the tasks that create, expire and remove it.
   using BackupPtr = std::shared_ptr<Backup>;
 
   Task<RequestResult<GroupSnapshot>> snapshot_group(Backup& backup, std::size_t group);
@@ -73,7 +78,7 @@ class Backups {
   Task<void> detach(std::size_t group);
 
   Parts parts_;
-  std::map<std::size_t, SnapshotSource*> sources_;  // by group
+  std::map<std::size_t, SnapshotSource*> sources_;  // keyed by the number of the Raft group
   std::map<std::string, BackupPtr> open_;
 };
 

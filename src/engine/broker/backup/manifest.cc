@@ -100,7 +100,8 @@ Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, Gr
   return {};
 }
 
-// Reads the fields that say which group of a cluster with placement this part of the backup has.
+// Reads the manifest's fields that say which Raft group it describes. They exist if the groups are spread
+// over different nodes (placement), so that each group is backed up separately.
 Status read_placed_part(std::string_view text, std::size_t listed_groups, BackupManifest& out) {
   const auto part = wire::from_json<PlacedPart>(text, "the manifest");
   if (!part) return part.error();

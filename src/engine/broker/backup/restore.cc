@@ -22,7 +22,8 @@ class GroupRestore {
   GroupRestore(const RestoreParts& parts, std::string directory) : parts_(parts) {
     settings_.directory = std::move(directory);
     settings_.checkpoint_home = parts.checkpoint_home;
-    settings_.logs.precreate = false;  // nothing is written after the last entry
+    // Create no log files in advance, because the restore appends only one entry.
+    settings_.logs.precreate = false;
   }
 
   Status open(const GroupSnapshot& snapshot) {
@@ -37,7 +38,8 @@ class GroupRestore {
 
   Status become_single_node() { return append_last(*replica::make_blank_entry(next_index(), 0, now_us())); }
 
-  // The cluster id is random, so the members of the old cluster and those of another restore are refused.
+  // Makes the restored directory the only voter of a new cluster. The cluster id is random, so messages from
+  // the members of the old cluster, or of another restore, are refused.
   Status become_first_member(const replica::Peer& peer, std::size_t group) {
     const auto raft_address = config::add_to_port(peer.raft_address, group);
     if (!raft_address)
@@ -81,7 +83,8 @@ class GroupRestore {
       return std::move(applied).error();
 
     store::kFlags.put(*storage_.store, machine::kRestoredAtFlag, store::encode_i64_row(entry.now_us));
-    ThreadExecutor stopped("queen-restore", parts_.clock);  // finish() runs on this thread
+    // A stopped executor suffices, because Checkpointer::finish() works on the calling thread.
+    ThreadExecutor stopped("queen-restore", parts_.clock);
     stopped.stop();
     Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,
                               nullptr, parts_.log);

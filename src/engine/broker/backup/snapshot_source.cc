@@ -20,7 +20,8 @@ Task<RequestResult<GroupSnapshot>> SnapshotSource::create(std::string directory)
   co_await resume_on(*context_.threads.apply);
   if (auto cause = pipeline_.sequencer().stopped_cause(); !cause.empty())
     co_return RequestError{ErrorCode::retry, std::move(cause)};
-  pipeline_.checkpointer().begin();  // the next periodic checkpoint may be far away
+  // Start a checkpoint now: the snapshot needs one, and the next periodic one may be far away.
+  pipeline_.checkpointer().begin();
   const auto position = co_await completion<Result<replica::SnapshotStorage::Position>>(
       [&](auto done) { storage_->create(directory, pipeline_.sequencer().applied(), std::move(done)); });
   if (!position) co_return snapshot_error(position.error());

@@ -9,7 +9,7 @@ using CleanStep = machine::CleanCommand::Step;
 
 namespace {
 
-// Returns the bytes that a block takes besides its records.
+// Returns the bytes that a block of compacted records takes besides the records themselves.
 std::int64_t block_framing_bytes() {
   query::BlockWriter writer(Pid{});
   const query::Survivor record{};
@@ -73,9 +73,9 @@ Result<std::optional<machine::CleanCommand>> CleaningPass::step(std::size_t keys
   return none;
 }
 
-// Finds the hash of a record's key, and whether the record is a tombstone. The key is inside the payload, so
-// a record that cannot be decrypted fails the pass, even if its encryption key is recorded as lost. Keeping
-// such a record would let it outlive its tombstone.
+// Finds the hash of a record's Kafka key, and whether the record is a tombstone. The Kafka key is inside the
+// payload, so a record that cannot be decrypted fails the compaction, even if its encryption key is recorded
+// as lost. Keeping such a record would let it outlive its tombstone.
 Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame) const {
   Bytes buffer;
   BytesView payload = frame.payload;
@@ -100,8 +100,8 @@ Result<CleaningPass::Parsed> CleaningPass::parse(const qlog::MessageFrame& frame
   return out;
 }
 
-// Reads consecutive messages from offset `from` on, and at least one. Whole appends are read, because each
-// append is decoded in full anyway.
+// Reads at least one message of the partition, from offset `from` on. Each appended batch is read whole,
+// because it must be decoded in full anyway.
 Result<qlog::ReadBatch> CleaningPass::read_log(std::int64_t from, std::int64_t end) const {
   const auto first = static_cast<std::uint64_t>(from);
   auto batch =
@@ -130,7 +130,8 @@ Status CleaningPass::map_keys(std::size_t keys_max) {
   return {};
 }
 
-// Loads the next block of the old base or, after the last, the next records of the log.
+// Loads the next records to compact into `input_`: a block that an earlier compaction wrote or, after the
+// last such block, records from the log.
 Status CleaningPass::load() {
   input_ = {};
   taken_ = 0;
@@ -162,7 +163,8 @@ void CleaningPass::charge_input() {
   account_->cleaner_bytes += bytes - std::exchange(charged_, bytes);
 }
 
-// Adds up what the partition is charged for the appends whose last record is in [from, end).
+// Adds to `range_` the uncompressed size of the appended batches whose last record is in [from, end). The
+// partition's retained bytes include that size.
 Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
   for (auto next = static_cast<std::uint64_t>(from); std::cmp_less(next, end);) {
     const auto appends =
@@ -182,8 +184,8 @@ Status CleaningPass::measure(std::int64_t from, std::int64_t end) {
   return {};
 }
 
-// Returns whether retention removes a record of the old base. Call it once for each such record, in order. As
-// in the log, a record is over a limit of count or size if the later records alone reach that limit.
+// Returns whether retention removes a record that an earlier compaction kept. Call it once for each such
+// record, in order. A record is over a limit of count or size if the later records alone reach that limit.
 bool CleaningPass::has_expired(const query::Survivor& record) {
   const machine::CleaningPolicy& policy = job_.policy;
   --later_records_;
@@ -193,8 +195,8 @@ bool CleaningPass::has_expired(const query::Survivor& record) {
          (policy.retention_bytes > 0 && later_bytes_ >= policy.retention_bytes);
 }
 
-// Returns whether the record goes into the new base. A tombstone that comes from the log gets the current
-// time in `tombstone_at`, from which its lifetime counts.
+// Returns whether compaction keeps the record. A tombstone that is compacted for the first time gets the
+// current time in `tombstone_at`, from which its lifetime counts.
 Result<bool> CleaningPass::survives(query::Survivor& record) {
   const bool from_base = record.offset < job_.partition.log_start;
   if (from_base && (has_expired(record) || old_.hides(record.offset, record.created_at))) {

@@ -12,7 +12,8 @@
 
 namespace queen::broker {
 
-// A partition as a pass finds it.
+// The input of one compaction of a partition: the partition's state at the start, the policy, and the offsets
+// to compact.
 struct CleaningJob {
   Pid pid;
   std::string tenant;
@@ -20,31 +21,35 @@ struct CleaningJob {
   store::Partition partition;
   std::optional<store::BaseRow> base;
   machine::CleaningPolicy policy;
-  std::int64_t now_us = 0;  // log time
-  // The pass moves the records below `end` out of the log. The keys of the records below `mapped_end`
-  // supersede older records. `mapped_end` may be `end` + 1, because the last record stays in the log but its
-  // key counts.
+  std::int64_t now_us = 0;  // the time in the clock that stamps log entries, which never goes back
+  // Compaction moves the surviving records below the offset `end` out of the log. The keys of the records
+  // below `mapped_end` supersede older records. `mapped_end` may be `end` + 1, because the last record stays
+  // in the log but its key counts.
   std::int64_t end = 0, mapped_end = 0;
-  std::int64_t before_us = 0;  // see machine::CleaningLimit
+  // Only records older than this time may be compacted; see machine::CleaningLimit.
+  std::int64_t before_us = 0;
 };
 
-// Its methods read the log, and must not be called with the store lock.
+// One compaction of one partition, in steps. Its methods read the log, and must not be called with the
+// store's lock held.
 class CleaningPass {
  public:
-  // The referenced objects must outlive the pass. The records that it keeps between steps count in the
-  // tenant's `memory`.
+  // The referenced objects must outlive this one. The records that it buffers between calls of step() are
+  // charged to the tenant's account in `memory`.
   CleaningPass(const ReplicaContext& context, const query::Reader& reader, HeldMemory& memory,
                CleaningJob job);
   CleaningPass(const CleaningPass&) = delete;
   ~CleaningPass() { account_->cleaner_bytes -= charged_; }
 
-  // Does about one block's worth of work, and returns a command if one must be submitted now. The outcome of
-  // that command must be passed to accept() before the next step. The range ends early if the map reaches
-  // `keys_max`. Errors: corrupt, unavailable (also if a record's encryption key is missing).
+  // Compacts about one block of records, and returns a command if one must be submitted now. The outcome of
+  // that command must be passed to accept() before the next step. Fewer offsets are compacted if they have
+  // more than `keys_max` distinct keys. Errors: corrupt, unavailable (also if a record's encryption key is
+  // missing).
   Result<std::optional<machine::CleanCommand>> step(std::size_t keys_max);
-  // Call it with the outcome of the command that step() returned, if the planner carried the command out.
+  // Continues the compaction with the outcome of the command that step() returned. Call it only if that
+  // command took effect.
   void accept(const machine::CleanOutcome& outcome);
-  // Returns a command of this pass without a block.
+  // Returns the command for `step` of this compaction, with no block of records attached.
   machine::CleanCommand command(machine::CleanCommand::Step step) const;
 
   const CleaningJob& job() const { return job_; }
@@ -75,16 +80,21 @@ class CleaningPass {
   CleaningJob job_;
   const std::shared_ptr<HeldAccount> account_;
   std::int64_t charged_ = 0;
-  const store::BaseRow old_;  // empty if there was no base
+  // Describes the records that earlier compactions kept (the base); empty if there were none.
+  const store::BaseRow old_;
   const LogId log_;
-  std::array<unsigned char, 16> secret_{};  // random, so that producers cannot choose colliding keys
+  // The random seed for hashing record keys, so that producers cannot choose keys that collide.
+  std::array<unsigned char, 16> secret_{};
   boost::unordered_flat_map<Hash128, std::int64_t, PrefixHash> newest_;
-  std::int64_t mapped_ = 0, loaded_ = 0;  // the next offsets to map and to load
+  // The next offset whose key is to be noted in `newest_`, and the next offset to load into `input_`.
+  std::int64_t mapped_ = 0, loaded_ = 0;
   query::Block input_;
-  std::size_t taken_ = 0;  // the records of `input_` that have been handled
-  // The records and bytes that the partition has after the last record that was taken from the old base.
+  std::size_t taken_ = 0;  // how many records of `input_` have been kept or dropped so far
+  // How many records and bytes of the partition follow the previously compacted record that has_expired()
+  // last examined. Retention by count and size compares them with its limits.
   std::int64_t later_records_, later_bytes_;
-  std::optional<query::BlockWriter> out_;  // writes the new base; empty until `begin` is done
+  // Writes the surviving records in blocks. Empty until the `begin` command has taken effect.
+  std::optional<query::BlockWriter> out_;
   qlog::PayloadCompressor compressor_;
   machine::CleanedRange range_;
   std::uint64_t removed_ = 0;

@@ -14,12 +14,13 @@ namespace queen::broker {
 namespace {
 
 constexpr std::int64_t kPurgePollUs = 250'000;
-// A purge seals every log and copies the store, which is expensive. While erasures keep coming, the pause
-// between two purges doubles up to this limit, so that each purge covers more erasures.
+// Removing erased data from the files (a purge) seals every log and copies the store, which is expensive.
+// While erasures keep coming, the pause between two purges doubles up to this limit, so that each purge
+// covers more erasures.
 constexpr std::int64_t kPurgeRestMaxUs = 600 * kSecondUs;
 
 // Returns whether only current members have files of this Raft group. A replica that has left the group keeps
-// its files, with the erased bytes, until its node has deleted them.
+// its files, including data that a client has since erased, until its node has deleted them.
 bool only_members_have_files(const ReplicaContext& context) {
   if (!context.settings.only_members_have_files) return true;
   const EntryIndex membership = replica::checkpoint_membership(context.store.read()).index;
@@ -40,8 +41,9 @@ Status sync_removals(disk::Disk& disk, const std::string& directory) {
   return {};
 }
 
-// Returns whether `cut/` must be kept. While this node is in doubt (replica/raft/consensus/doubt.h), the
-// copies there may be the only intact ones of acknowledged records.
+// Returns whether the directory `cut/`, where recovery saves what it truncates from the logs, must be kept.
+// While this node may lack entries that it acknowledged (replica/raft/consensus/doubt.h), the copies there
+// may be the only intact ones.
 bool may_need_cuts(disk::Disk& disk, const std::string& directory) {
   const auto state = replica::load_state(disk, directory);
   return !state || (*state && (*state)->hard.doubt.term != 0);
@@ -49,12 +51,13 @@ bool may_need_cuts(disk::Disk& disk, const std::string& directory) {
 
 }  // namespace
 
-// Returns the entry index of the last erasure, or 0 if nothing was erased or the replica has stopped. If the
-// result is not 0, `purged_` has been loaded from the marker.
+// Returns the index of the entry that completed the last erasure of client data, or 0 if nothing was erased
+// or the replica has stopped. If the result is not 0, `purged_` has been loaded from the file store/PURGED.
 std::uint64_t Eraser::erased_index() {
   const std::uint64_t erased = reads_.index_in(machine::kErasedThroughFlag);
   if (erased == 0 || !reclaimer_.should_continue()) return 0;
-  // An unreadable marker only causes another purge.
+  // If store/PURGED cannot be read, assume 0. That only makes the node remove erased data from its files
+  // again.
   if (!purged_)
     purged_ =
         store::decode_meta_u64(disk::read_file(context_.disk, marker_path(), sizeof erased).value_or(""))
@@ -114,7 +117,8 @@ Task<Status> Eraser::purge_files(Job& job, std::uint64_t index) {
 
 Task<Status> Eraser::rewrite_store() {
   co_await resume_on(*context_.threads.checkpoint);
-  // A copy that fills the volume would fail the writes of clients too.
+  // Check for free space before copying the store, because a copy that fills the volume would fail the writes
+  // of clients too.
   const std::uint64_t bytes = context_.checkpoint.usage().used_bytes;
   if (const auto volume = context_.disk.volume(context_.settings.directory);
       volume && volume->free_bytes < bytes)
@@ -123,8 +127,8 @@ Task<Status> Eraser::rewrite_store() {
   co_return context_.checkpoint.rewrite();
 }
 
-// Waits until the snapshots and backups that exist now have been removed, because they have hard links to the
-// files from before the purge.
+// Waits until the snapshots and backups that exist now have been removed, because they have hard links to old
+// files that still contain erased data.
 Task<Status> Eraser::wait_for_snapshots(Job& job) {
   const std::string directory = replica::snapshots_directory(context_.settings.directory);
   const auto snapshots = context_.disk.list(directory);
@@ -135,8 +139,9 @@ Task<Status> Eraser::wait_for_snapshots(Job& job) {
   co_return Status();
 }
 
-// Keeps this node's replicated report equal to its marker. After a snapshot or a restore there is no marker,
-// so the report goes back to 0 until the node has purged the files that it received.
+// Copies the index in store/PURGED, up to which this node's files are free of erased data, into the
+// replicated state. After a snapshot or a restore that file is missing, so the reported index goes back to 0
+// until the node has cleaned the files that it received.
 Task<void> Eraser::report(Job& job) {
   while (true) {
     co_await job.rest(kSecondUs);
@@ -158,16 +163,16 @@ Task<void> Eraser::report(Job& job) {
     update(query::purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
       update(query::purged_directory_flag(self->id.value), self->directory_id);
-      // An index must never count for another directory than the one that was purged. So the first report
-      // stores the directory before the index, and a node with a new directory replaces the old index before
-      // the directory.
+      // The node reports two values: the index up to which erased data is gone from its files, and the id of
+      // its data directory. The index must never be paired with another directory. So the first report stores
+      // the directory first, and a node with a new directory replaces the old index first.
       if (reads_.index_in(query::purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
 
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
       const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
-      if (!result) break;  // the next poll tries again
+      if (!result) break;  // the command is built again a second later
     }
   }
 }
@@ -186,7 +191,8 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
     if (row.files_purged) {
       const auto view = context_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
-      progress.lake.state = store::LakeErasureState::kept;  // no sink mirrors the queue any more
+      // No sink copies the queue to a bucket any more, so stop waiting for the bucket's copy to be erased.
+      progress.lake.state = store::LakeErasureState::kept;
     } else if (!only_members_have_files(context_) ||
                !reads_.nodes_behind(row.index, query::ErasureReads::InCluster{pipeline_.cluster() != nullptr})
                     .empty()) {

@@ -29,7 +29,8 @@
 
 namespace queen::broker {
 
-// Both jobs must run on the same executor as the jobs of the Reclaimer.
+// Removes erased client data from this node's files. purge() and report() must run on the same executor as
+// the jobs of the Reclaimer.
 class Eraser {
  public:
   // The referenced objects must outlive the Eraser.
@@ -39,10 +40,12 @@ class Eraser {
         reclaimer_(reclaimer),
         reads_(query::StateReads(context.store)) {}
 
-  // The two jobs. Each costs one lookup a second until something is erased.
+  // Two background jobs: purge() removes erased data from this node's files, and report() publishes how far
+  // it has got. Each costs one lookup a second until something is erased.
   Task<void> purge(Job& job);
   Task<void> report(Job& job);
-  // Returns the number of erasures that were not completed when report() last looked. Thread-safe.
+  // Returns the number of requests to erase client data that were unfinished when report() last looked.
+  // Thread-safe.
   std::uint64_t running() const { return running_; }
 
  private:
@@ -51,15 +54,17 @@ class Eraser {
   Task<Status> rewrite_store();
   Task<Status> wait_for_snapshots(Job& job);
   std::vector<machine::Command> progress_of_erasures() const;
-  // The marker is in `store/`, which the installation of a snapshot replaces. No snapshot or backup contains
-  // a marker.
+  // The file with the entry index up to which erased data has been removed from this node's files. It is in
+  // `store/`, which the installation of a snapshot replaces, and no snapshot or backup contains it.
   std::string marker_path() const { return context_.settings.directory + "/store/PURGED"; }
 
   const ReplicaContext& context_;
   Pipeline& pipeline_;
   Reclaimer& reclaimer_;
   const query::ErasureReads reads_;
-  std::optional<std::uint64_t> purged_;  // the entry index in the marker, once that has been read
+  // The entry index up to which erased data is gone from this node's files; empty until store/PURGED has been
+  // read.
+  std::optional<std::uint64_t> purged_;
   std::atomic<std::uint64_t> running_{0};
 };
 

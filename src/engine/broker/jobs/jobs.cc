@@ -17,8 +17,8 @@ Task<void> repeat(std::int64_t interval_us, std::function<void()> work, Job& job
   }
 }
 
-// Returns whether an effect comes from retention, the log cleaner or the sink. These write on an idle replica
-// too, and must not count as the client writes for which the pacer slows jobs down.
+// Returns whether a state change comes from retention, Kafka compaction or the S3 sink. These write on an
+// idle replica too, and must not count as client writes, which make the pacer slow background jobs down.
 bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
   return std::holds_alternative<machine::PartitionStartSet>(effect) ||
@@ -52,7 +52,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
                          [this](const Error& damage) { abort_on_corruption(context_.store, damage); }};
   const RedriveRunner redrives(submit_, context_.store, context_.random, settings.bounds);
 
-  // The jobs on `punctual` must run on time, so none of them may wait for the disk.
+  // The jobs on the executor `punctual` must run on time, so none of them may wait for the disk.
   jobs_.add("timers", on_the_leader, punctual, Pace::none, &TimerFiring::run, &timers_);
   jobs_.add("memory-usage", on_every_node, punctual, Pace::none, repeat, settings.disk_check_us, memory);
   jobs_.add("kv-expiry", on_the_leader, punctual, Pace::reclaim, &Sweep::run, keys);
@@ -68,7 +68,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   jobs_.add("store-scrub", on_every_node, *context_.threads.checkpoint, Pace::normal, &StoreScrub::run,
             scrub);
 
-  // A step of the following jobs may take long.
+  // The following jobs may occupy their threads for a long time between two pauses.
   jobs_.add("retention", on_the_leader, scans, Pace::reclaim, &RetentionScanner::run, &retention_);
   jobs_.add("log-cleaner", on_the_leader, scans, Pace::reclaim, &LogCleaner::run, &cleaner_);
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
@@ -78,7 +78,8 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
   jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Reclaimer::seal, &reclaimer_);
   jobs_.add("log-compaction", on_every_node, files, Pace::reclaim, &Reclaimer::reclaim, &reclaimer_);
-  // The id index is not paced: if it fell behind the pushes, the append rows would outgrow their budget.
+  // The job that writes the deduplication index is never slowed down. If it fell behind the pushes, the
+  // message ids that wait in memory to be indexed would outgrow their budget.
   jobs_.add("dedup-index", on_every_node, *context_.threads.dedup, Pace::none, &RowEvictor::run, &evictor_);
 
   if (metrics == nullptr || settings.metrics.flush_us == 0) return;
@@ -97,8 +98,8 @@ ReplicaJobs::ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Subm
                  context.settings.reclamation,
                  {[this] { return !jobs_.stopped() && pipeline_.sequencer().stopped_cause().empty(); },
                   [this](const Error& cause) { pipeline_.sequencer().poison(cause); },
-                  // A single failed write sets reached() until the next check, so the measured usage is
-                  // required to be high as well.
+                  // Whether the disk is full. A single failed write sets reached() until the next check, so
+                  // the measured usage must be high as well.
                   [&disk = pipeline.disk_limit()] {
                     return disk.reached() && disk.used_pct() >= disk.thresholds().low_pct;
                   },

@@ -12,10 +12,11 @@
 
 namespace queen::broker {
 
-// Verifies the log files, at up to `bytes_per_second`; 0 turns it off.
+// Rereads the log files and verifies their checksums, at up to `bytes_per_second`; 0 turns it off.
 Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Logger log, Job& job);
 
-// Submits `command` once per interval, and again after a short pause while it has more to delete.
+// A job that deletes expired or orphaned rows. It submits `command` once per interval, and again after a
+// short pause while there is more to delete.
 struct Sweep {
   const ReplicaContext& context;
   Submit submit;
@@ -25,31 +26,34 @@ struct Sweep {
   Task<void> run(Job& job) const;
 };
 
-// Removes the dead letters that are beyond their queue's bounds. It looks for them once per retention
-// interval.
+// Removes the dead letters that exceed the limits configured for their queue. It looks for them once per
+// retention interval.
 Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job);
 
-// Thread-safe, except where noted.
+// Owns and runs the background jobs of one replica. Thread-safe, except where noted.
 class ReplicaJobs {
  public:
-  // The referenced objects must outlive this one. `submit` takes the commands of the leader's jobs.
+  // The referenced objects must outlive this one. The jobs that run only on the leader propose their commands
+  // through `submit`.
   ReplicaJobs(const ReplicaContext& context, Pipeline& pipeline, Submit submit);
 
-  // Call it once, after Pipeline::start(). Without `metrics`, no history or sample is made.
+  // Starts the background jobs. Call it once, after Pipeline::start(). If `metrics` is null, the jobs that
+  // collect and store metrics are left out.
   void start(ReplicaMetrics* metrics);
   // Stops all jobs, and then their threads, except for the checkpoint thread. A rewrite of a log file that is
   // in progress is abandoned. Blocks. Call it before the last checkpoint, because that checkpoint lists the
   // log files and reclamation changes them.
   void stop();
 
-  // Call both for each entry, on the apply thread.
+  // Call before_apply() and after_apply() around the application of each log entry, on the apply thread.
   void before_apply(const machine::Entry& entry);
   void after_apply(const machine::Applied& applied);
 
   Jobs& runner() { return jobs_; }
-  // Adds the status, the findings and the warnings of the jobs to `out`.
+  // Adds the status, the statistics and the warnings of the background jobs to the health report `out`.
   void describe(Health& out) const;
-  // Returns null on a follower, and on a new leader until its first scan has ended.
+  // Returns the queue metrics from the latest scan of the store. Returns null on a follower, and on a new
+  // leader until its first scan has ended.
   std::shared_ptr<const StateSample> sample() const { return jobs_.leading() ? sampler_.latest() : nullptr; }
 
  private:
@@ -60,7 +64,9 @@ class ReplicaJobs {
   Pipeline& pipeline_;
   const Submit submit_;
   const query::StateReads state_{context_.store};
-  Pacer own_pacer_{context_.clock};  // used unless Settings::pacer is set
+  // Slows the background jobs down while clients are active. Used unless Settings::pacer supplies another
+  // pacer.
+  Pacer own_pacer_{context_.clock};
   Jobs jobs_;
   ReleaseTracker releases_{context_.writer_store, context_.logs.layout(),
                            context_.settings.bounds.tracked_releases};

@@ -12,13 +12,14 @@ namespace {
 
 using CleanerStep = machine::CleanCommand::Step;
 
-// A search for due partitions is followed by a pause of this many times its processor time.
+// A search for partitions that need compaction is followed by a pause of this many times its processor time.
 constexpr std::int64_t kCleanerRestFactor = 50;
-// After an error, a partition is not tried again for this many search intervals.
+// After its compaction has failed, a partition is not tried again for this many times
+// CleanerSettings::interval_us.
 constexpr std::int64_t kCleanerRetryIntervals = 30;
 
-// Returns whether retention calls for a pass. A pass rewrites the whole base, so it is due only when
-// retention would remove a quarter of the base.
+// Returns whether the records that earlier compactions kept (`base`) must be rewritten to apply retention.
+// They can only be rewritten as a whole, so that is done only when retention would remove a quarter of them.
 bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
   const store::BlockChain& blocks = base.blocks;
   const machine::CleaningPolicy& policy = job.policy;
@@ -33,17 +34,18 @@ bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
                  blocks.first_bytes);
 }
 
-// Returns whether the base has tombstones whose lifetime has ended, and was last cleaned at least half a
-// lifetime ago. Each pass starts the lifetime of some tombstones, so without the second condition every pass
-// would cause another one, for ever.
+// Returns whether the records that earlier compactions kept (`base`) include tombstones whose lifetime has
+// ended, and were last compacted at least half a lifetime ago. Each compaction starts the lifetime of some
+// tombstones, so without the second condition every compaction would cause another one, for ever.
 bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) {
   return job.policy.compacts && base.blocks.tombstones_at != 0 &&
          base.blocks.tombstones_at + job.policy.tombstone_us <= job.now_us &&
          base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
 }
 
-// Checks that the next block of a pass fits on the disks. A pass continues above the disk limit, because it
-// may be what frees space, but its size is not known in advance, so it gives up before a volume is full.
+// Checks that the next block of compacted records fits on the disks. Compaction continues above the disk
+// limit, because it may be what frees space, but the size of its output is not known in advance, so it gives
+// up before a volume is full.
 //
 // Of the other nodes, the leader knows only whether they are above the limit. They have the same logs, so
 // when they passed a limit of 85%, they still had room for at least 15% of the logs' size at that time.
@@ -101,8 +103,8 @@ Task<void> LogCleaner::run(Job& job) {
   }
 }
 
-// Searches for the partitions that are due. A tenant's list is replaced only when it is empty, so that the
-// partitions at its end get their turn.
+// Searches for the partitions that need compaction. A tenant's list of waiting partitions is replaced only
+// when it is empty, so that the partitions at its end get their turn.
 void LogCleaner::find_due(Term& term) {
   if (machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion) return;
   std::erase_if(term.failed_until,
@@ -122,8 +124,8 @@ void LogCleaner::find_due(Term& term) {
   std::vector<store::QueueKey> topics;
   query::each_row(context_.store, store::kTopics, {},
                   [&](store::QueueKey name, const store::TopicRow& topic) {
-                    // This considers only the topic's config. visit() also considers the options of the
-                    // queue.
+                    // Select by the topic's Kafka config alone. visit() later also considers the options of
+                    // the topic's queue.
                     if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
                   });
   for (const store::QueueKey& topic : topics)
@@ -131,7 +133,8 @@ void LogCleaner::find_due(Term& term) {
         context_.store, topic.tenant, topic.queue,
         [&](const store::View& view, Pid pid, const store::Partition&) { visit(view, pid, true); });
 
-  // A topic that is no longer compacted keeps its bases, which may still need a pass for retention.
+  // A topic whose compaction was turned off keeps its compacted records (bases), which may still have to be
+  // rewritten to apply retention.
   query::each_row(context_.store, store::kBases, {},
                   [&](const store::View& view, const store::PidKey& key) { visit(view, key.pid, false); });
 
@@ -139,8 +142,9 @@ void LogCleaner::find_due(Term& term) {
   due_ = count;
 }
 
-// Returns a job for the partition if the store shows that it is due. The job's range may still be too long:
-// prepare() applies the limits by time, which need the log's index.
+// Returns the input for compacting the partition, if the store shows that it needs compaction. The range of
+// offsets may still be too long: prepare() excludes the records that are too recent, which needs the log's
+// index.
 std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
                                                const machine::CleaningPolicy& policy) const {
   const store::Partition partition = view.partition(pid).value();
@@ -177,7 +181,8 @@ std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
 bool LogCleaner::is_due(const CleaningJob& job) const {
   const store::BaseRow base = job.base.value_or(store::BaseRow());
   const store::BlockChain& blocks = base.blocks;
-  if (base.pass.pid.value != 0) return true;  // an unfinished pass may have been abandoned
+  // An unfinished compaction may have been abandoned, and only a new one frees its blocks.
+  if (base.pass.pid.value != 0) return true;
   if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, base) ||
                              has_expired_tombstones(job, base)))
     return true;
@@ -186,8 +191,8 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   const std::int64_t mapped = job.mapped_end - partition.log_start;
   if (mapped == 0 || job.mapped_end <= base.cleaned_end || blocks.records + mapped < 2) return false;
 
-  // max.compaction.lag.ms is a deadline for the end of a pass. The pass therefore starts early enough to
-  // finish by then, allowing for the wait until the next search.
+  // max.compaction.lag.ms is a deadline for the end of a compaction. It therefore starts early enough to
+  // finish by then, allowing for the wait until the cleaner next looks at the partition.
   const machine::CleaningPolicy& policy = job.policy;
   const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
   const std::int64_t ahead_us =
@@ -202,7 +207,7 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   return reaches_ratio && (is_large || age_us >= policy.segment_us);
 }
 
-// Returns nullopt if the partition is not due.
+// Returns the input for compacting the partition now, or nullopt if it does not need compaction.
 Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   std::optional<CleaningJob> job;
   if (const auto view = context_.store.read();
@@ -219,9 +224,9 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
     if (!is_due(*job)) return std::optional<CleaningJob>();
   }
 
-  // Check that there is disk space for a second base: the old one stays until the new one is complete, and a
-  // full volume would fail the writes of clients too. The check is skipped if there is an abandoned pass,
-  // because only a new pass frees its blocks.
+  // Check that there is disk space for a second copy of the compacted records: the old copy stays until the
+  // new one is complete, and a full volume would fail the writes of clients too. The check is skipped after
+  // an abandoned compaction, because only a new one frees its blocks.
   const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
   const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), context_.logs.bytes_on_disk());
   if (const auto volume = context_.disk.volume(context_.settings.directory);
@@ -231,8 +236,8 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   return job;
 }
 
-// Begins a pass for the next waiting partition of the next tenant that has no pass in progress, if that
-// partition is still due.
+// Begins to compact the next waiting partition of the next tenant that has no compaction in progress, if that
+// partition still needs it.
 void LogCleaner::begin_pass(Job& job, Term& term) {
   auto next = term.waiting.upper_bound(term.last_tenant);
   for (std::size_t left = term.waiting.size(); left > 0; --left, ++next) {
@@ -252,10 +257,11 @@ void LogCleaner::begin_pass(Job& job, Term& term) {
   }
 }
 
-// Takes one step of the pass, and submits the command that results. Returns false when the pass has ended.
+// Takes one step of a partition's compaction, and submits the command that results. Returns false when the
+// compaction has ended.
 Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
-  // The passes share one limit on the keys in their maps. A pass may use what the others leave, and always an
-  // eighth of the limit.
+  // The running compactions share one limit on the distinct record keys that they hold in memory. Each may
+  // use what the others leave, and always an eighth of the limit.
   const std::size_t keys_max = context_.settings.cleaner.keys_max;
   std::size_t others = 0;
   for (const CleaningPass& other : term.passes) others += &other == &pass ? 0 : other.keys();
@@ -284,14 +290,14 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
       term.failed_until[pass.job().pid] = context_.clock.mono_us() + context_.settings.cleaner.interval_us;
   }
 
-  // The pass cannot go on, so discard its blocks. A read also fails if the records were removed meanwhile.
-  // The planner then ignores the discard too, and the failure is not reported.
+  // The compaction cannot go on, so discard the blocks that it has written. If it failed only because its
+  // records were deleted meanwhile, the discard has no effect either, and the failure is not reported.
   const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
   if (!command && discarded && discarded->done) fail(job, term, pass.job().pid, command.error());
   co_return false;
 }
 
-// Returns nullopt if the command failed.
+// Submits a command of a compaction, and returns its outcome, or nullopt if it failed.
 Task<std::optional<machine::CleanOutcome>> LogCleaner::send(Job& job, machine::CleanCommand command) {
   const auto result = co_await submit_for(
       job, submit_(internal_command(std::move(command), context_.clock, context_.random)));

@@ -30,11 +30,12 @@
 
 namespace queen::broker {
 
-// Tenants take turns: each has at most one pass at a time, and the passes in progress alternate block by
-// block, so a large partition delays only its own tenant's.
+// Compacts the partitions of Kafka topics. Tenants take turns: each has at most one compaction at a time, and
+// the running compactions alternate block by block, so a large partition delays only its own tenant.
 class LogCleaner {
  public:
-  // The referenced objects must outlive the cleaner. For `majority_lacks_space`, see replica::Replicator.
+  // The referenced objects must outlive the cleaner. `majority_lacks_space` returns true while no majority of
+  // the Raft voters is below its disk limit.
   LogCleaner(const ReplicaContext& context, HeldMemory& memory, Submit submit,
              std::function<bool()> majority_lacks_space)
       : context_(context),
@@ -45,17 +46,17 @@ class LogCleaner {
                 context.settings.bounds.reads) {}
 
   Task<void> run(Job& job);
-  // Thread-safe.
+  // Returns the statistics of compaction. Thread-safe.
   CleanerStatus status() const { return {passes_, removed_, written_, due_}; }
 
  private:
   // The state of the cleaner while this node leads. A new leader starts with an empty one.
   struct Term {
-    // The due partitions of each tenant. An empty list is removed.
+    // The partitions that wait for compaction, by tenant. An empty list is removed.
     std::map<std::string, std::deque<Pid>> waiting;
-    std::string last_tenant;  // the tenant whose pass began last
+    std::string last_tenant;  // the tenant whose compaction began most recently
     std::list<CleaningPass> passes;
-    // The monotonic time before which a partition whose pass has failed is not tried again.
+    // For each partition whose compaction has failed, the monotonic time before which it is not tried again.
     std::map<Pid, std::int64_t> failed_until;
     // The size of the logs when a majority of the voters reached the disk limit. Empty while they are below
     // it.

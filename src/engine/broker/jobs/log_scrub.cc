@@ -4,9 +4,10 @@
 namespace queen::broker {
 
 Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Logger log, Job& job) {
-  // The pause between two rounds keeps a small directory from being reread continuously.
+  // The pause between two complete verifications of the log files, so that a small data directory is not
+  // reread continuously.
   constexpr std::int64_t kBetweenRoundsUs = 10 * kMinuteUs;
-  // Short steps avoid bursts of I/O that would delay clients.
+  // The bytes to verify at a time. Small reads avoid bursts of I/O that would delay clients.
   const auto step_bytes = std::clamp<std::uint64_t>(bytes_per_second / 10, 1, 1 << 20);
 
   if (bytes_per_second == 0) co_return;
@@ -25,7 +26,8 @@ Task<void> scrub_logs(qlog::QueueLogs& logs, std::uint64_t bytes_per_second, Log
       files += step.files;
       if (step.round_done) break;
 
-      // Records are read whole, so a step may exceed its budget; wait longer to keep the rate.
+      // Records are read whole, so more than `step_bytes` may have been read. Wait longer in that case, to
+      // keep to the rate limit.
       next_us += static_cast<std::int64_t>(std::max(step.bytes, step_bytes) * kSecondUs / bytes_per_second);
     }
 

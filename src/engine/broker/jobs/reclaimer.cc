@@ -19,7 +19,8 @@ namespace {
 
 constexpr std::int64_t kIdlePassUs = 5'000'000;
 constexpr std::int64_t kReclaimPassUs = 1'000'000;
-constexpr std::int64_t kSegmentMsMin = 60'000;  // bounds the number of files
+// The lowest segment.ms that is honoured, which bounds the number of log files.
+constexpr std::int64_t kSegmentMsMin = 60'000;
 
 // Returns the age and size at which log files are sealed, from segment.ms and segment.bytes of the Kafka
 // topics. A log that several topics share gets the lowest of their limits.
@@ -37,9 +38,9 @@ qlog::SealLimits seal_limits(const store::SharedStore& store, const qlog::Layout
   return limits;
 }
 
-// Returns the messages that leases keep in the log. Expiry is judged by the time of the applied entries and
-// not by this node's clock, because the leader may have renewed a lease in an entry that this node has not
-// applied yet.
+// Returns the ranges of messages that must stay in the log because consumers hold leases on them. A lease's
+// expiry is judged by the time of the applied entries and not by this node's clock, because the leader may
+// have renewed it in an entry that this node has not applied yet.
 std::vector<machine::LeasedRange> ranges_pinned_by_leases(const store::View& view, Pid pid) {
   std::vector<machine::LeasedRange> ranges;
   view.each_cursor(pid, [&](const store::Group&, const store::CursorRow& cursor) {
@@ -69,7 +70,8 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
                                                                         Pid pid) const {
   const auto row = view.partition(pid);
   if (!row) {
-    // The blocks of a base, and of a pass in progress, are live as long as a row names their pid.
+    // The id may be one under which compaction stores its blocks of records, finished or not. Those blocks
+    // must be kept as long as kBaseOwners names a partition for that id.
     const auto owner = store::kBaseOwners.first(view, store::kBaseOwners.prefix(pid.value));
     const auto partition = owner ? partition_of(view, owner->pid) : std::nullopt;
     return partition ? std::optional(Partition{.log = partition->log}) : std::nullopt;
@@ -84,9 +86,9 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
                    .has_pins = has_pins};
 }
 
-// Returns the lowest key from `from` on of a dead letter or a redriven message of the partition. A message
-// moves between these two tables in both directions and keeps its key, so both must be read in one view, or
-// it could be missed in both.
+// Returns the lowest store key, from `from` on, of a dead letter of the partition or of one that is being
+// redelivered (redriven). A message moves between these two tables in both directions and keeps its key, so
+// both must be read in one view, or it could be missed in both.
 std::optional<Bytes> Reclaimer::next_pin(const store::View& view, Pid pid, BytesView from) const {
   std::optional<Bytes> lowest;
   for (const auto keyspace : {store::Keyspace::dlq_by_pos, store::Keyspace::redriven})
@@ -97,8 +99,8 @@ std::optional<Bytes> Reclaimer::next_pin(const store::View& view, Pid pid, Bytes
   return lowest;
 }
 
-// The keys of dead letters are ordered by group and then by offset, so the range of offsets is searched once
-// for each group.
+// The keys of dead letters are ordered by consumer group and then by offset, so the range of offsets is
+// searched once for each consumer group.
 std::vector<std::uint64_t> Reclaimer::pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) {
   const auto first = static_cast<std::int64_t>(from), last = static_cast<std::int64_t>(end) - 1;
   std::vector<std::uint64_t> offsets;

@@ -13,45 +13,53 @@
 
 namespace queen::broker {
 
-// Propagates failures between the reclaimer and its replica.
+// The callbacks through which the reclaimer, which frees space in log files, learns of the replica's failures
+// and reports its own.
 struct ReclamationFailure {
-  // Returns false once the replica has failed or is stopping, which ends a pass. Thread-safe.
+  // Returns false once the replica has failed or is stopping, which makes the reclaimer stop its work.
+  // Thread-safe.
   std::function<bool()> replica_is_healthy;
-  std::function<void(Error)> stop_node;  // called on the reclamation thread if a seal fails
-  std::function<bool()> disk_is_full = [] { return false; };                          // thread-safe
-  std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };  // see DiskLimit
+  // Stops the node. Called on the reclamation thread if a log file cannot be sealed.
+  std::function<void(Error)> stop_node;
+  // Returns whether the disk usage is above its limit. Thread-safe.
+  std::function<bool()> disk_is_full = [] { return false; };
+  // Returns whether a rewritten log file of the given size fits on the volume, and may release the disk
+  // reserve for it; see DiskLimit::make_room().
+  std::function<bool(std::uint64_t)> make_room = [](std::uint64_t) { return true; };
 };
 
-// Not thread-safe: all methods run on the one executor of its jobs.
+// Frees the disk space of log records that are no longer needed. Not thread-safe: all methods run on the
+// executor of seal() and reclaim().
 class Reclaimer final : public qlog::ReclamationHost {
  public:
-  // The references must outlive it.
+  // `logs`, `store`, `checkpointer` and `clock` must outlive this object.
   Reclaimer(qlog::QueueLogs& logs, const store::SharedStore& store, Checkpointer& checkpointer, Clock& clock,
             qlog::ReclamationSettings settings, ReclamationFailure failure, Logger log);
   Reclaimer(const Reclaimer&) = delete;
   Reclaimer& operator=(const Reclaimer&) = delete;
 
-  // `floor` is thread-safe, and returns the highest index that is no longer needed as an entry. By default
-  // that is the index of the last checkpoint. Call it before the jobs start.
+  // Sets the thread-safe function that returns the index up to which log entries are no longer needed for
+  // recovery or replication. The default is the index of the last checkpoint. Call it before the jobs start.
   void set_floor(std::function<EntryIndex()> floor) { floor_ = std::move(floor); }
-  // Lets reclamation scan only the files in which records have died. Without a tracker, it scans every file
-  // periodically. `releases` must outlive this object.
+  // Lets reclamation scan only the log files in which `releases` reports deleted records. Without this call,
+  // it scans every file periodically. `releases` must outlive this object.
   void set_releases(ReleaseTracker& releases) { releases_ = &releases; }
-  // See LogReclamation::begin_purge().
+  // Starts to remove from all log files the entries up to `index` and every deleted record, even from files
+  // that are mostly live, so that erased data is physically gone. purged() returns true when that is done.
   void begin_purge(EntryIndex index) {
     reclamation_->begin_purge(index);
     purged_ = false;
   }
   bool purged() const { return purged_; }
-  // The two jobs. Every 5 s, seal() seals the log files that have reached their age or size. Every second,
-  // reclaim() removes and rewrites the files that have dead records.
+  // Two background jobs. Every 5 s, seal() closes the log files that have reached their age or size limit.
+  // Every second, reclaim() removes or rewrites the files that have records that are no longer needed.
   Task<void> seal(Job& job);
   Task<void> reclaim(Job& job);
 
-  // ReclamationHost.
+  // The following methods implement qlog::ReclamationHost.
   std::vector<std::optional<Partition>> look_up(std::span<const Pid> pids) override;
-  // Returns the offsets in [from, end) that must stay in the log, because a dead letter, a redriven message
-  // or a lease refers to them.
+  // Returns the offsets in [from, end) whose messages must stay in the log, because they are dead letters,
+  // are being redelivered from the dead letters, or are leased.
   std::vector<std::uint64_t> pinned_offsets(Pid pid, std::uint64_t from, std::uint64_t end) override;
   ReleaseTracker::Releases take_releases() override { return releases_ ? releases_->take() : std::nullopt; }
   EntryIndex recovery_floor() override { return floor_(); }
@@ -76,7 +84,7 @@ class Reclaimer final : public qlog::ReclamationHost {
   Logger log_;
   std::unique_ptr<qlog::LogReclamation> reclamation_;
   bool purged_ = true;
-  // The size of a rewrite for which the current pass found no disk space.
+  // The size of a log file's rewrite for which the current reclaim_pass() found no disk space.
   std::optional<std::uint64_t> refused_copy_bytes_;
 };
 

@@ -7,18 +7,21 @@
 namespace queen::broker {
 namespace {
 
-// The pause between two searches for new redrives, and after a failed step.
+// The pause between two searches for new redrives (requests to redeliver dead letters), and after a failed
+// command of one.
 constexpr std::int64_t kRedrivePollUs = 250'000;
-constexpr std::int64_t kRedrivePauseUs = 2'000;  // before each step; leaves most of the pipeline to clients
-// A push may have to wait for the planning and the sync of a step. So steps are small where commands are
-// fast, and rare where they are slow: a step takes the dead letters that the redrive's rate allows in
-// kStepIntervalFactor times the duration of the previous step.
+// The pause before each command that redelivers dead letters, which leaves most of the write capacity to
+// clients.
+constexpr std::int64_t kRedrivePauseUs = 2'000;
+// Dead letters are redelivered in steps of one command, for whose planning and sync a push may have to wait.
+// So steps are small where commands are fast, and rare where they are slow: a step takes as many dead letters
+// as the requested rate allows in kStepIntervalFactor times the duration of the previous step.
 constexpr std::int64_t kStepIntervalFactor = 15, kStepIntervalUsMin = 10 * kMsUs;
-// Selecting scans all dead letters of the queue, so one selection takes enough of them for this many seconds
-// at the redrive's rate.
+// Finding the dead letters to redeliver scans all those of the queue, so one scan selects enough for this
+// many seconds at the requested rate.
 constexpr std::size_t kSelectionSeconds = 60;
-// A scan holds up other tenants and retention, so a tenant waits this many times the duration of its scan
-// before its next scan.
+// A scan of dead letters holds up other tenants and retention, so a tenant waits this many times the duration
+// of its scan before its next scan.
 constexpr std::int64_t kScanRestFactor = 4;
 
 static_assert(kDefaultBounds.redrive_step <= machine::RedriveStepCommand::kStep);
@@ -64,7 +67,8 @@ void RedriveRunner::refresh(Clock& clock) {
                   });
 }
 
-// Returns nullopt if the redrive has ended, or must wait for a scan.
+// Returns the command that redelivers the next dead letters of `redrive`. Returns nullopt if the redrive has
+// ended, or its tenant may not yet scan for more dead letters.
 std::optional<machine::Command> RedriveRunner::next_step(Clock& clock, const Bytes& key, Redrive& redrive) {
   store::RedriveKey name = store::kRedrives.fields_of(key);
   query::RedriveSelection& selection = redrive.selection;

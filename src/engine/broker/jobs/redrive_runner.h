@@ -10,7 +10,8 @@
 
 namespace queen::broker {
 
-// Redrives take turns, with one step in flight.
+// Carries out redrives, the requests to redeliver a queue's dead letters. They take turns, with one command
+// in flight.
 class RedriveRunner {
  public:
   // The referenced objects must outlive the runner.
@@ -21,8 +22,8 @@ class RedriveRunner {
  private:
   struct Redrive {
     query::RedriveSelection selection;
-    std::size_t taken = 0;  // how many dead letters of selection.oldest are done
-    std::int64_t rate = 0;  // per second
+    std::size_t taken = 0;  // how many of the dead letters in selection.oldest have been handled
+    std::int64_t rate = 0;  // the dead letters to redeliver per second
     std::int64_t due_mono_us = 0, step_took_us = 0;
   };
 
@@ -33,8 +34,9 @@ class RedriveRunner {
   const store::SharedStore& store_;
   Random& random_;
   const Bounds& bounds_;
-  std::map<Bytes, Redrive> redrives_;                      // by key in `redrives`
-  std::map<std::string, std::int64_t> next_scan_mono_us_;  // by tenant: when it may scan again
+  std::map<Bytes, Redrive> redrives_;  // The running redrives, by their key in the store's table `redrives`.
+  // For each tenant, the earliest time at which its dead letters may be scanned again.
+  std::map<std::string, std::int64_t> next_scan_mono_us_;
 };
 
 }  // namespace queen::broker

@@ -18,19 +18,22 @@ namespace queen::broker {
 class ReleaseTracker {
  public:
   using Release = qlog::ReclamationHost::Release;
-  using Releases = std::optional<std::vector<Release>>;  // nullopt = any record may have died
+  // The ranges of log records that have been deleted; nullopt if they are unknown, so that any file may have
+  // deleted records.
+  using Releases = std::optional<std::vector<Release>>;
 
-  // `store` must outlive the tracker. If more than `releases_max` releases accumulate, take() returns nullopt
-  // instead of a list.
+  // `store` must outlive the tracker. If more than `releases_max` ranges of deleted records accumulate,
+  // take() returns nullopt instead of a list.
   ReleaseTracker(const store::Store& store, qlog::Layout layout,
                  std::size_t releases_max = kDefaultBounds.tracked_releases)
       : store_(store), layout_(layout), releases_max_(releases_max) {}
 
-  // Call both for each entry, on the apply thread and without the store lock.
+  // Call before_apply() and after_apply() around the application of each log entry, on the apply thread and
+  // without the store lock.
   void before_apply(const machine::Entry& entry);
   void after_apply();
 
-  // Returns the releases of the entries that were applied since the last call. Thread-safe.
+  // Returns the ranges of log records that the entries applied since the last call have deleted. Thread-safe.
   Releases take();
 
  private:

@@ -18,11 +18,13 @@ using machine::Cutoffs;
 
 static_assert(kDefaultBounds.retention_moves <= machine::RetentionCommand::kMovesMax);
 
-// A hold on messages over a limit is reported only when they are this old. A healthy sink holds such messages
-// until its window closes, which is not worth reporting.
+// Messages that exceed a retention limit of count or size, but are kept until the S3 sink has copied them,
+// are reported only when they are this old. A healthy sink keeps such messages until it commits its current
+// time window, which is not worth reporting.
 constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 
-// Returns whether a sink that mirrors the queue has a `hold:` row (docs/formats/bucket.md).
+// Returns whether a sink that copies the queue to a bucket has asked retention to keep the messages that it
+// has not yet copied. It asks with a `hold:` KV row (docs/formats/bucket.md).
 bool sink_asks_for_hold(const store::View& view, const store::Queue& queue) {
   return std::ranges::any_of(machine::sinks_mirroring(view, queue.tenant, queue.name),
                              [&](const std::string& sink) {
@@ -32,20 +34,21 @@ bool sink_asks_for_hold(const store::View& view, const store::Queue& queue) {
 
 }  // namespace
 
-// A queue's retention policy, cached for one step.
+// A queue's retention policy, cached during one call of visit().
 struct RetentionScanner::Policy {
   std::int64_t now_us = 0;
   Cutoffs cutoffs;
   std::vector<machine::RegisteredGroup> groups;
-  std::string sink;  // the sink of the retention hold; empty = none
+  // The S3 sink that must copy the messages before retention may remove them; empty = none.
+  std::string sink;
   Cutoffs without_hold;
   std::optional<machine::SinkProgress> sink_progress = {};
   machine::RetentionLimits limits;
   machine::LimitsHold limits_hold;
 
-  // Returns whether the partition is over a limit of count or size only because a sink holds its messages.
-  // Such a partition stays due, because only a push would make it due again, and none may follow the sink's
-  // commit.
+  // Returns whether the partition exceeds a retention limit of count or size only because a sink has not yet
+  // copied its messages. Such a partition is examined in every scan: otherwise only a push would trigger
+  // that, and none may follow the sink's commit.
   bool held_over_limit(const store::Partition& partition) const {
     return limits.exceeded_by(partition) && partition.oldest_live_at >= limits_hold.from_us;
   }
@@ -66,11 +69,13 @@ struct RetentionScanner::Candidate {
   bool log = false, txns = false, rows = false, remove = false;
 };
 
-// A partition whose messages are retained only for a sink. The candidate's cutoffs ignore the hold.
+// A partition with messages that retention would remove, except that a sink has not yet copied them. The
+// cutoff times in `candidate` are those that would apply without the sink.
 struct RetentionScanner::Held {
   std::string tenant, queue, sink;
   Candidate candidate;
-  // Set for a partition that is held over a limit of count or size. `candidate` is then unused.
+  // The estimated bytes by which the partition exceeds a retention limit of count or size, if that is why it
+  // is listed. `candidate` is then unused.
   std::optional<std::uint64_t> bytes = {};
 };
 
@@ -95,8 +100,8 @@ Task<void> RetentionScanner::run(Job& job) {
   schedule_.emplace(store_, settings_);
   proposals_.clear();
   backlog_.clear();
-  // The first call publishes the totals that an earlier term of leadership was counting, and the second
-  // replaces them with empty ones.
+  // Clear the totals of bytes kept for sinks from an earlier term of leadership. That takes two calls: the
+  // first publishes the unfinished totals, and the second replaces them with empty ones.
   holds_.end_round();
   holds_.end_round();
 
@@ -134,8 +139,9 @@ Task<void> RetentionScanner::run(Job& job) {
   }
 }
 
-// Examines the partitions, proposes removals, and returns the partitions that are held for a sink. The
-// store's lock is released between batches. No snapshot is needed, because the planner checks each proposal.
+// Examines the partitions, proposes the removal of their expired data, and returns those with expired
+// messages that a sink has yet to copy. The store's lock is released between batches. No consistent view is
+// needed, because each proposal is validated again before it takes effect.
 Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std::span<const Pid> pids) {
   std::vector<Candidate> candidates;
   std::vector<Held> held;
@@ -160,7 +166,7 @@ Task<std::vector<RetentionScanner::Held>> RetentionScanner::visit(Job& job, std:
   co_return held;
 }
 
-// Returns null if the queue has no options.
+// Returns the queue's retention policy, from `cache` if possible, or null if the queue has no stored options.
 const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& view, store::QueueId id,
                                                             PolicyCache& cache) const {
   if (const auto found = cache.find(id); found != cache.end()) return &found->second;
@@ -188,8 +194,8 @@ const RetentionScanner::Policy* RetentionScanner::policy_of(const store::View& v
   return &policy;
 }
 
-// Returns a candidate if the partition seems to have something to remove. Usually reads only the partition
-// row and its first append row.
+// Returns a candidate if retention seems to have something to remove from the partition. Usually reads only
+// two rows of the store: the partition's, and that of its oldest appended batch.
 std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
@@ -218,8 +224,8 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
 
   const auto first_row = view.next_append(pid, partition.rows_start);
   out.rows = settings_.rows_window && first_row && first_row->created_at < out.cutoffs.rows;
-  // The transaction ids of evicted rows have usually expired, unless the rows were evicted early to save
-  // memory. make_proposal() checks their times in the log's index.
+  // The transaction ids of batches whose rows have left the in-memory store have usually expired, unless the
+  // rows were evicted early to save memory. make_proposal() checks their times in the log's index.
   const bool old_list =
       partition.rows_start > partition.txns_start || (first_row && first_row->created_at < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
@@ -231,8 +237,8 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
   return out;
 }
 
-// Returns the partition if it has messages that only a sink's hold keeps. This is cheap if the queue has no
-// hold or its sink is up to date.
+// Returns the partition if it has messages that retention keeps only because a sink has not yet copied them.
+// This is cheap if retention waits for no sink, or the sink is up to date.
 std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store::View& view, Pid pid,
                                                                      const store::Partition& partition,
                                                                      const Policy& policy) const {
@@ -268,8 +274,9 @@ std::optional<RetentionScanner::Held> RetentionScanner::examine_hold(const store
   return out;
 }
 
-// Adds an estimate of the held bytes to the current round. Timestamps increase with offsets, so a binary
-// search finds the first message that has not expired.
+// Estimates the bytes of a partition that are kept only for a sink, and adds them to the totals of the
+// current scan. Timestamps increase with offsets, so a binary search finds the first message that has not
+// expired.
 void RetentionScanner::count_held(const Held& held) {
   if (held.bytes) return holds_.add(held.tenant, held.queue, held.sink, *held.bytes);
   const Candidate& at = held.candidate;
@@ -293,10 +300,12 @@ void RetentionScanner::count_held(const Held& held) {
              static_cast<std::uint64_t>(share * static_cast<double>(at.retained_bytes)));
 }
 
-// Turns candidates into proposals. Each append that is removed may cost a read of the log, so this yields to
-// other jobs after a bounded number of appends.
+// Works out exactly what retention removes from each candidate partition, and queues the result in
+// `proposals_`. Each appended batch that is removed may cost a read of the log, so this yields to other jobs
+// after a bounded number of batches.
 Task<void> RetentionScanner::propose(Job& job, const std::vector<Candidate>& candidates) {
-  std::size_t appends = 0;  // at least the appends that were handled since the last yield
+  // An upper bound on the appended batches that were examined since this job last yielded.
+  std::size_t appends = 0;
   for (const Candidate& candidate : candidates) {
     if (appends >= bounds_.retention_turn_appends) {
       appends = 0;
@@ -367,7 +376,8 @@ Result<RetentionScanner::Proposal> RetentionScanner::make_proposal(const Candida
   return out;
 }
 
-// Walks over the messages that have expired or are beyond a limit of count or size.
+// Finds the partition's new start offset, by advancing over the messages that have expired or exceed a limit
+// of count or size.
 Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& at) const {
   std::int64_t bytes_kept = at.retained_bytes;
   auto out = walk(at, at.row.log_start, [&](Append& append) -> Result<bool> {
@@ -382,7 +392,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& 
             at.limits.reached_by(at.row.last_offset - append.end, bytes_kept));
   });
 
-  // retentionMessages is exact, so the new start may lie inside the first append that the walk has kept.
+  // The limit on the number of retained messages is exact, so the new start offset may lie inside the first
+  // appended batch that is kept.
   const std::int64_t first_kept = at.row.last_offset + 1 - at.limits.messages;
   if (out && !out->more && at.limits.messages > 0 && first_kept > out->start && out->next_timestamp &&
       *out->next_timestamp < at.limits_held_from_us) {
@@ -392,8 +403,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& 
   return out;
 }
 
-// Returns up to `max_count` appends that end at or above `from`. Uses the log index below rows_start, and the
-// append rows from there on.
+// Returns up to `max_count` appended batches of the partition that end at or above the offset `from`. Those
+// below rows_start come from the log's index on disk, and the others from their rows in the store.
 Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(const Candidate& at,
                                                                              std::int64_t from,
                                                                              std::size_t max_count) const {
@@ -414,16 +425,17 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   const auto view = store_.read();
   std::int64_t next = std::max(from, at.row.rows_start);
   store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
-    if (row.base > std::exchange(next, row.end + 1)) return false;  // rows were evicted since the visit
+    // Stop at a gap in the offsets: rows have been evicted from the store since the partition was examined.
+    if (row.base > std::exchange(next, row.end + 1)) return false;
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
   });
   return out;
 }
 
-// Advances from offset `from` over whole appends, and stops at the first that is not due. Most walks are
-// short, and each further append may be in the index of another file, so the first lookups ask for few
-// appends.
+// Advances from offset `from` over whole appended batches, and stops at the first for which `due` is false.
+// That usually happens soon, and each further batch may be in the index of another file, so the first lookups
+// ask for few batches.
 Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::int64_t from,
                                                       FunctionRef<Result<bool>(Append&)> due) const {
   constexpr std::size_t kGrowth = 16;
@@ -450,8 +462,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::
   }
 }
 
-// Returns what the partition is charged for consecutive `appends`. Each evicted append costs a read of the
-// log, unless `appends` covers the whole partition, whose total is known.
+// Returns the uncompressed size of the consecutive batches `appends`. Each batch whose row was evicted from
+// the store costs a read of the log, unless `appends` covers the whole partition, whose total is known.
 Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
   if (!appends.empty() && appends.front().base <= at.row.log_start &&
       appends.back().end == at.row.last_offset)
@@ -468,7 +480,8 @@ Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<
   return sum;
 }
 
-// A rejected command is not retried; the next round finds the same data again.
+// Submits the next queued removals as one retention command. A rejected command is not retried, because the
+// next scan finds the same data again.
 Task<void> RetentionScanner::send(Job& job) {
   std::vector<Pid> unfinished;
   machine::RetentionCommand command;
@@ -515,7 +528,7 @@ std::optional<std::string> RetentionHolds::warning(std::uint64_t log_bytes) cons
   std::uint64_t total = 0;
   for (const RetentionHold& hold : holds) total += hold.bytes;
   if (total == 0 || total < log_bytes / 2) return std::nullopt;
-  // /health needs no token, so its warnings name no queue.
+  // /health needs no authentication, so its warnings must not name a queue.
   return fmt::format(
       "the retention hold of sinks keeps {} of the {} bytes of the logs; /status lists the queues", total,
       log_bytes);

@@ -30,53 +30,60 @@
 
 namespace queen::broker {
 
-// Returns tEnd of the commit pointer of the queue's sink, in µs, rounded down to the millisecond. Returns
-// nullopt if the queue has no hold, or if the KV row is absent, expired or invalid.
+// Returns the time, in µs, up to which the queue's S3 sink has committed messages to the bucket, from the KV
+// row that names its last committed window. It is rounded down to the millisecond unless the queue is read
+// beyond retention. Returns nullopt if retention waits for no sink, or if the row is absent, expired or
+// invalid.
 std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_view tenant,
                                         std::string_view queue, const store::QueueRow& row,
                                         std::int64_t now_us);
 
-// Tracks, per queue, the bytes that are past retention but held for a sink.
-// Updated by the retention scanner. Thread-safe.
+// Tracks, per queue, the bytes that are past retention but are kept because an S3 sink has not yet copied
+// them. Updated by the retention scanner. Thread-safe.
 class RetentionHolds {
  public:
-  // Adds one partition's bytes to the current round.
+  // Adds the bytes that one partition keeps for `sink` to the totals of the current retention scan.
   void add(const std::string& tenant, const std::string& queue, const std::string& sink, std::uint64_t bytes);
-  // Publishes the current round's totals and starts a new round.
+  // Ends a retention scan: makes its totals the result of list(), and starts to count from zero.
   void end_round();
 
-  // Returns the totals of the last complete round, ordered by tenant and queue.
+  // Returns the bytes that each queue keeps for a sink, as of the last complete retention scan, ordered by
+  // tenant and queue.
   std::vector<RetentionHold> list() const;
-  // Returns a warning that names the largest hold if holds make up at least half of `log_bytes`.
+  // Returns a warning if the bytes kept for sinks make up at least half of `log_bytes`.
   std::optional<std::string> warning(std::uint64_t log_bytes) const;
 
  private:
   using ByQueue = std::map<std::pair<std::string, std::string>, RetentionHold>;
   mutable Mutex mutex_;
-  ByQueue counting_ GUARDED_BY(mutex_);  // bounded by the queues that have a hold
+  // The totals of the retention scan in progress. Only queues that keep bytes for a sink have an element.
+  ByQueue counting_ GUARDED_BY(mutex_);
   ByQueue published_ GUARDED_BY(mutex_);
 };
 
-// Steps read the log index from disk, without the store lock.
+// The leader's job that finds and removes expired data. It reads the log's index from disk without holding
+// the store lock.
 class RetentionScanner {
  public:
   static constexpr std::int64_t kCatchUpUs = 40'000;
 
   // The referenced objects must outlive the scanner. The scan ends once `stopped` returns true.
-  // `clock_lead_us` returns log time minus wall time.
+  // `clock_lead_us` returns how far the clock that stamps log entries is ahead of the wall clock.
   RetentionScanner(const store::SharedStore& store, LimitBreaches& breaches, qlog::QueueLogs& logs,
                    Clock& clock, Random& random, RetentionSettings settings, const Bounds& bounds,
                    Submit submit, std::function<bool()> stopped, std::function<std::int64_t()> clock_lead_us,
                    Logger log);
 
-  // Thread-safe.
+  // Returns the per-queue totals of expired bytes that are kept for sinks. Thread-safe.
   const RetentionHolds& holds() const { return holds_; }
 
-  // The first round begins one interval from now.
+  // Scans the partitions for expired data once per RetentionSettings::interval_us, beginning one interval
+  // from now.
   Task<void> run(Job& job);
-  // Counts the rounds that started with no backlog from the previous round. Thread-safe.
+  // Returns how many retention scans have begun with no unfinished removals from the previous scan.
+  // Thread-safe.
   std::uint64_t settled_rounds() const { return settled_rounds_.load(std::memory_order_relaxed); }
-  // Returns how many partitions have been visited. Call it on the executor of the job.
+  // Returns how many times the scanner has examined a partition. Call it on the executor of run().
   std::uint64_t visits() const { return visits_; }
 
  private:
@@ -84,25 +91,29 @@ class RetentionScanner {
   struct Policy;
   struct Held;
   struct Append {
-    std::int64_t base = 0, end = 0;  // end inclusive
+    std::int64_t base = 0, end = 0;  // the first and the last offset of the appended batch
     std::int64_t created_at = 0;
-    std::uint32_t bytes = 0;  // before compression; if `evicted`, the size in the log instead
+    // The batch's size before compression or, if its row was `evicted` from the store, its size in the log.
+    std::uint32_t bytes = 0;
     bool evicted = false;
   };
   struct Walk {
-    std::int64_t start = 0, timestamp = 0;  // the new start offset, and the time of the last append below it
-    std::vector<Append> appends;            // the appends below the new start
+    // The partition's new start offset, and the time of the last appended batch below it.
+    std::int64_t start = 0, timestamp = 0;
+    std::vector<Append> appends;  // the appended batches that are removed, all below `start`
     std::optional<std::int64_t> next_timestamp;
-    bool more = false;  // more is due than fits in one step
+    bool more = false;  // true if more has expired than one retention command may remove
   };
   struct Proposal {
     machine::RetentionMove move;
     bool more = false;
-    std::optional<std::int64_t> hashes_at;  // timestamp of the append at the proposed txns_start
+    // The timestamp of the oldest batch whose deduplication hashes remain after this removal, that is, the
+    // batch at txns_start.
+    std::optional<std::int64_t> hashes_at;
   };
   using PolicyCache = std::unordered_map<store::QueueId, Policy>;
 
-  // Messages are stamped with log time, which stays ahead of a wall clock that was set back.
+  // Returns the time in the clock that stamps messages, which stays ahead of a wall clock that was set back.
   std::int64_t log_time_us() const { return clock_.wall_us() + clock_lead_us_(); }
   Task<std::vector<Held>> visit(Job& job, std::span<const Pid> pids);
   const Policy* policy_of(const store::View& view, store::QueueId id, PolicyCache& cache) const;
@@ -138,7 +149,7 @@ class RetentionScanner {
   std::optional<RetentionSchedule> schedule_;
   std::uint64_t visits_ = 0;
   std::deque<Proposal> proposals_;
-  std::vector<Pid> backlog_;  // partitions that had more expired data than one step removes
+  std::vector<Pid> backlog_;  // The partitions that had more expired data than one retention command removes.
 };
 
 }  // namespace queen::broker

@@ -119,7 +119,8 @@ void RetentionSchedule::postpone(const store::View& view, Pid pid, std::int64_t 
   set(pid, expiry_us(view, pid, *partition, queue->second, now_us, hashes_at));
 }
 
-// Returns nullopt if the queue has no options.
+// Returns the ages at which the queue's data expires, or nullopt if the queue is gone or has no stored
+// options.
 std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(const store::View& view,
                                                                             store::QueueId id) const {
   const store::Queue* queue = view.queue(id);
@@ -132,8 +133,8 @@ std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(cons
 
 // Returns the earliest time at which anything in the partition can expire. If the partition has no messages
 // or rows, the next push is assumed to happen now; a push that is already being committed is then removed
-// late by at most the duration of its commit. Hashes, and then the partition itself, can expire only after
-// messages were removed, and every removal is followed by another visit.
+// late by at most the duration of its commit. Deduplication hashes, and then the partition itself, can expire
+// only after messages were removed, and the scanner examines a partition again after every removal.
 std::int64_t RetentionSchedule::expiry_us(const store::View& view, Pid pid, const store::Partition& partition,
                                           const Lifetimes& lifetimes, std::int64_t now_us,
                                           std::optional<std::int64_t> hashes_at) const {

@@ -24,22 +24,24 @@
 
 namespace queen::broker {
 
-// The partitions that may have come to exceed machine::RetentionLimits since the last round. Takes at most
-// one map node per 64 pids, and nothing for queues without limits.
+// Collects the partitions that may have come to exceed a retention limit of count or size since the last
+// retention scan. Takes at most one map node per 64 partition ids, and nothing for queues without limits.
 class LimitBreaches {
  public:
   struct Taken {
-    std::map<std::uint64_t, std::bitset<64>> pids;  // by pid / 64
-    std::set<store::QueueId> queues;                // the queues whose limits have changed
+    // A sparse set of partition ids: the key is id / 64, and the bit is id % 64.
+    std::map<std::uint64_t, std::bitset<64>> pids;
+    std::set<store::QueueId> queues;  // the queues whose retention limits have changed
   };
 
   // `store` must outlive this object.
   explicit LimitBreaches(const store::Store& store) : store_(store) {}
 
-  // Call both for each entry, on the apply thread and without the store lock.
+  // Call before_apply() and after_apply() around the application of each log entry, on the apply thread and
+  // without the store lock.
   void before_apply(const machine::Entry& entry);
   void after_apply(const machine::Applied& applied, bool leading);
-  // Thread-safe.
+  // Returns and clears the partitions and queues that were collected since the last call. Thread-safe.
   Taken take();
 
  private:
@@ -49,32 +51,36 @@ class LimitBreaches {
   Taken applied_ GUARDED_BY(mutex_);
 };
 
-// Takes 5 bytes per pid, in blocks of 64 that are freed with their last partition. Times are log time. Not
-// thread-safe.
+// Keeps the time at which retention must next examine each partition, in the clock that stamps log entries.
+// Takes 5 bytes per partition id, in blocks of 64 that are freed with their last partition. Not thread-safe.
 class RetentionSchedule {
  public:
-  // The longest time between two visits of a partition. These visits also remove deleted partitions from the
-  // schedule.
+  // The longest time for which retention leaves a partition unexamined. These periodic checks also remove
+  // deleted partitions from the schedule.
   static constexpr std::int64_t kWaitUsMax = kHourUs;
 
-  // The arguments must outlive the schedule.
+  // `store` and `settings` must outlive the schedule.
   RetentionSchedule(const store::SharedStore& store, const RetentionSettings& settings)
       : store_(store), settings_(settings) {}
 
-  // begin_round() and next_due() take the store's read lock, for a batch of rows at a time.
+  // Starts a retention scan (a round), in which the partitions and queues in `breaches` are due at once. This
+  // function and next_due() take the store's read lock, for a batch of rows at a time.
   void begin_round(std::int64_t now_us, LimitBreaches::Taken breaches);
-  // Returns the round's next partitions that are due or new, in pid order; it returns fewer than `count` at
-  // the end of the round. A partition stays due in every round until it is postponed.
+  // Returns the next partitions that the current retention scan must examine, because they are due or new, in
+  // id order. Fewer than `count` means that the scan is complete. A partition is returned in every scan until
+  // postpone() is called for it.
   std::vector<Pid> next_due(std::int64_t now_us, std::size_t count);
 
-  // Schedules a partition in which a visit found nothing to remove, or forgets a deleted one. A partition
-  // that only waits for a consumer or a sink stays due. `hashes_at` is the timestamp of the append at
-  // txns_start, if its row is evicted and the caller knows it.
+  // Sets when retention next examines a partition in which it found nothing to remove, or forgets a deleted
+  // one. A partition that only waits for a consumer or a sink stays due. `hashes_at` is the timestamp of the
+  // oldest batch that still has deduplication hashes (at txns_start), if its row has left the store and the
+  // caller knows it.
   void postpone(const store::View& view, Pid pid, std::int64_t now_us,
                 std::optional<std::int64_t> hashes_at = std::nullopt);
 
  private:
-  // The lowest ages at which a queue's options remove something.
+  // The lowest ages at which a queue's options let retention remove messages, deduplication hashes, and the
+  // store's rows of appended batches.
   struct Lifetimes {
     std::optional<std::int64_t> messages_us;
     std::int64_t hashes_us = 0, rows_us = 0;
@@ -82,10 +88,13 @@ class RetentionSchedule {
     bool operator==(const Lifetimes&) const = default;
   };
   static constexpr std::size_t kBlockPids = 64;
-  // Times are seconds since the epoch, rounded down.
+  // When retention must next examine each of kBlockPids partitions with consecutive ids, in seconds since the
+  // epoch, rounded down.
   struct Block {
-    std::uint32_t earliest = 0;  // no partition is due earlier, so a round can skip the block
-    std::array<std::uint32_t, kBlockPids> due{};  // 0 = no partition
+    // No partition of this block is due before this time, so a scan can skip the block until then.
+    std::uint32_t earliest = 0;
+    // When each partition is due for retention; 0 if there is no partition with that id.
+    std::array<std::uint32_t, kBlockPids> due{};
   };
 
   std::optional<Lifetimes> lifetimes_of(const store::View& view, store::QueueId id) const;
@@ -98,11 +107,14 @@ class RetentionSchedule {
 
   const store::SharedStore& store_;
   const RetentionSettings& settings_;
-  std::map<std::uint64_t, Block> blocks_;       // by pid / kBlockPids
-  std::map<store::QueueId, Lifetimes> queues_;  // the lifetimes from which the times in blocks_ were computed
-  Pid unseen_;                                  // no partition from here on is in blocks_
-  Pid next_;                                    // where the round continues
-  std::int64_t latest_us_ = 0;                  // the highest `now_us` of postpone()
+  // The due times of all partitions, keyed by partition id / kBlockPids.
+  std::map<std::uint64_t, Block> blocks_;
+  // Each queue's retention ages, as they were when the due times in `blocks_` were computed.
+  std::map<store::QueueId, Lifetimes> queues_;
+  Pid unseen_;  // Partitions with this id or a higher one have not yet been added to the schedule.
+  Pid next_;    // The partition id at which the current retention scan continues.
+  // The highest `now_us` that postpone() was given. It reveals a clock that was set back.
+  std::int64_t latest_us_ = 0;
 };
 
 }  // namespace queen::broker

@@ -11,7 +11,8 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kPressureDivisor = 8;  // the budget is divided by this under memory pressure
+// Under memory pressure, the memory budget for the store's rows of appended batches is divided by this.
+constexpr std::uint64_t kPressureDivisor = 8;
 constexpr std::int64_t kMaintainEveryUs = 10 * kSecondUs;
 constexpr std::int64_t kHeldRetryUs = 5 * kSecondUs;
 constexpr std::int64_t kIndexRetryUs = kSecondUs;
@@ -21,11 +22,11 @@ constexpr std::int64_t kIndexRetryUs = kSecondUs;
 Task<void> RowEvictor::run(Job& job) {
   for (std::int64_t rest_us = 0;;) {
     co_await job.rest(std::exchange(rest_us, kIndexRetryUs));
-    // Write no index while the disk limit is reached. The remaining space is for acks and deletions, and
-    // pushes, which need the index, are refused anyway.
+    // Do not extend the deduplication index while the disk limit is reached. The remaining space is for acks
+    // and deletions, and pushes, which need the index, are refused anyway.
     if (host_.storage_full()) continue;
-    // Rows that could not be evicted are normally tried again when new rows fill the budget. Under memory
-    // pressure no rows are added, so they are counted again after a while.
+    // Store rows that could not be evicted from memory are normally tried again when new rows fill the
+    // budget. Under memory pressure no rows are added, so after a while they count against the budget again.
     if (host_.memory_pressure() && context_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
 
     advance_marks();
@@ -41,8 +42,9 @@ Task<void> RowEvictor::run(Job& job) {
   }
 }
 
-// Advances `durable_us_`, the time up to which appends may be indexed. Only appends that a checkpoint
-// includes are indexed, so that a restart never finds runs from beyond its applied state.
+// Advances `durable_us_`, the time up to which pushed messages may be added to the deduplication index. Only
+// messages that a checkpoint includes are indexed, so that after a restart the index files are never ahead of
+// the applied state.
 void RowEvictor::advance_marks() {
   const bool below_half = counted_bytes() < budget() / 2;
   const auto view = context_.store.read();
@@ -53,14 +55,16 @@ void RowEvictor::advance_marks() {
   next_mark_ = now;
 }
 
-// Extends and maintains the id index as needed. Returns whether rows should be evicted now.
+// Extends and maintains the on-disk deduplication index as needed. Returns whether the store's rows of
+// appended batches exceed their memory budget and can be evicted now.
 Result<bool> RowEvictor::update_index() {
   const std::int64_t evicted_before = machine::evicted_before_us(context_.store.read());
-  // Indexing starts at seven eighths of the budget, so that followers can read the ids from their rows before
-  // the leader evicts those, and need not read the logs.
+  // Start to write the deduplication index when the in-memory rows with message ids reach seven eighths of
+  // their budget. Followers can then read the ids from those rows before the leader evicts them, and need not
+  // read the logs.
   const bool due = counted_bytes() > budget() - budget() / 8 && context_.settings.retention.rows_window;
-  // If the rows are no longer near the budget, the leader has evicted the older half, and the next half
-  // begins now. A follower has no other notice of an eviction.
+  // If the rows of appended batches are no longer near their memory budget, the leader has evicted the older
+  // half, so the boundary for the next eviction is set anew. A follower has no other notice of an eviction.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
 
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
@@ -88,9 +92,9 @@ std::uint64_t RowEvictor::counted_bytes() {
   return bytes - held_bytes_;
 }
 
-// Evicts the older half of the rows, in steps. Returns false if a step failed. Small steps keep the latency
-// of other commands low. Large steps can take tens of megabytes each, and are used only while small ones do
-// not keep up with the pushes.
+// Evicts from memory the older half of the store's rows of appended batches, in several commands. Returns
+// false if one failed. Small commands keep the latency of clients low. Large ones can take tens of megabytes
+// each, and are used only while small ones do not keep up with the pushes.
 Task<bool> RowEvictor::evict(Job& job) {
   static_assert(kDefaultBounds.evicted_rows_behind <= machine::EvictRowsCommand::kRowsMax);
   const Bounds& bounds = context_.settings.bounds;

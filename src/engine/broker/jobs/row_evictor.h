@@ -11,11 +11,11 @@ namespace queen::broker {
 
 class RowEvictor {
  public:
-  // All are thread-safe.
+  // The functions through which a RowEvictor uses its replica. All are thread-safe.
   struct Host {
     Submit submit;
     std::function<bool()> leading;
-    std::function<EntryIndex()> durable;  // the last checkpoint
+    std::function<EntryIndex()> durable;  // returns the index of the last durable checkpoint
     std::function<bool()> memory_pressure, storage_full;
   };
   // The referenced objects must outlive the evictor.
@@ -25,7 +25,8 @@ class RowEvictor {
   Task<void> run(Job& job);
 
  private:
-  // A point of the applied state: every append created before `time_us` is in the entries up to `index`.
+  // Relates a time to a log index: every batch that was appended before `time_us` is in the entries up to
+  // `index`.
   struct Mark {
     EntryIndex index;
     std::int64_t time_us = 0;
@@ -40,13 +41,19 @@ class RowEvictor {
   const ReplicaContext context_;
   IdIndex& index_;
   const Host host_;
-  Mark next_mark_;                   // becomes `durable_us_` once a checkpoint includes it
-  std::int64_t durable_us_ = 0;      // the time of the last mark that a checkpoint includes
-  std::int64_t older_half_us_ = 0;   // the rows created before this time are evicted next; 0 = now
-  bool was_due_ = false;             // the rows were near their budget at the last check
-  std::uint64_t held_bytes_ = 0;     // rows that could not be evicted, which the budget does not count
-  std::int64_t held_at_us_ = 0;      // monotonic; when `held_bytes_` was measured
-  std::int64_t maintain_at_us_ = 0;  // monotonic
+  // A recent applied index and its time. The time becomes `durable_us_` once a checkpoint includes the index.
+  Mark next_mark_;
+  // Every batch that was appended before this time is included in a checkpoint.
+  std::int64_t durable_us_ = 0;
+  // The next eviction removes from memory the rows of batches appended before this time; 0 = the current
+  // time.
+  std::int64_t older_half_us_ = 0;
+  // True if the rows of appended batches were near their memory budget at the last check.
+  bool was_due_ = false;
+  // The size of the store rows that could not be evicted from memory. They do not count against the budget.
+  std::uint64_t held_bytes_ = 0;
+  std::int64_t held_at_us_ = 0;      // The monotonic time at which `held_bytes_` was measured.
+  std::int64_t maintain_at_us_ = 0;  // The monotonic time of the next maintenance of the deduplication index.
 };
 
 }  // namespace queen::broker

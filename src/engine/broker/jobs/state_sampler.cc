@@ -15,8 +15,8 @@
 namespace queen::broker {
 namespace {
 
-// Scans of timers and stream state visit fewer rows per step than other scans, because these rows may be
-// large.
+// The rows that a scan of timers or stream state reads at a time. It is fewer than in other scans, because
+// these rows may be large.
 constexpr std::size_t kLargeRowsPerStep = 64;
 
 void add_queue_series(const store::SharedStore& store, const store::QueueKey& name,
@@ -50,7 +50,7 @@ void add_queue_series(const store::SharedStore& store, const store::QueueKey& na
     sample.sizes.add({tenant, queue, {}, size->messages, size->max_size});
 }
 
-// Counts each queue and the lag of its consumer groups.
+// Adds to `sample` the size of each queue and the lag of its consumer groups.
 Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateSample& sample,
                          TimeSlice& slice) {
   const query::Reader reader(context.store, context.logs);
@@ -74,7 +74,7 @@ Task<void> sample_queues(const ReplicaContext& context, IdleCounts& idle, StateS
   }
 }
 
-// Sums the state rows of each stream query.
+// Adds to `sample` the number and the size of the rows in which each stream-processing query keeps its state.
 Task<void> sample_streams(const ReplicaContext& context, StateSample& sample, TimeSlice& slice) {
   Series stream;
   const auto add_row = [&stream](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& row) {
@@ -116,8 +116,8 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
   if (queue.count > 0) sample.timers.add(queue);
 
   const std::int64_t now_us = query::log_time_us(context.store.read(), context.clock);
-  // The number of due timers of each queue that is nearly full, by tenant and queue. Such timers wait for
-  // room, and do not count as late. The value is empty for other queues.
+  // The number of due timers of each queue that is near its size limit, by tenant and queue. Such timers wait
+  // for room in the queue, and do not count as late. The value is empty for other queues.
   std::map<std::pair<std::string, std::string>, std::optional<std::int64_t>> waiting;
   const auto add_due = [&](const store::View& view, const store::TimerDueKey& timer) {
     const std::int64_t late_us = now_us - timer.due;
@@ -144,8 +144,8 @@ Task<void> sample_timers(const ReplicaContext& context, StateSample& sample, Tim
 
 }  // namespace
 
-// An entry that only writes KV keys leaves the cache valid, because no count of a queue depends on a key. The
-// sink and the proxy write keys on an idle replica too.
+// An entry that only writes KV keys leaves the cached queue counts valid, because no count depends on such a
+// key. This matters because the sink and the proxy write keys on an idle replica too.
 void IdleCounts::before_apply(const machine::Entry& entry) {
   changing_ = !std::ranges::all_of(entry.effects, [](const machine::Effect& effect) {
     return std::holds_alternative<machine::KvPut>(effect) ||
@@ -159,8 +159,8 @@ std::optional<query::QueueCounts> IdleCounts::find(const store::QueueKey& name) 
   return found != counts_.end() ? std::optional(found->second) : std::nullopt;
 }
 
-// The counts of a queue with paced groups are not cached, because the limit that a backlog waits for changes
-// with time alone. Those of a small queue are not worth the memory.
+// Caches a queue's counts, unless the queue is too small to be worth the memory, or has consumer groups with
+// delivery limits: which limit delays their backlog changes with time alone.
 void IdleCounts::keep(const store::QueueKey& name, const query::QueueCounts& counts) {
   constexpr std::int64_t kSmallPartitionsMax = 256;
   if (counts.flows.empty() && counts.partitions > kSmallPartitionsMax)

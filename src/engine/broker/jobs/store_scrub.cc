@@ -5,7 +5,8 @@
 namespace queen::broker {
 namespace {
 
-// The rows of each second are verified in this many steps, which spreads the work evenly at low rates.
+// The store's checksums are verified in this many small batches per second, which spreads the work evenly at
+// low rates.
 constexpr std::uint64_t kStepsPerSecond = 10;
 
 }  // namespace
@@ -41,7 +42,8 @@ Task<void> StoreScrub::run(Job& job) {
     }
 
     if (step.error().code == Errc::corrupt) co_return damaged(step.error());
-    // The file is unreadable. If that persists, the next checkpoint reports it.
+    // The checkpoint file could not be read. Only warn: if the error persists, the next checkpoint reports
+    // it.
     log.warn("store_scrub_failed", {{"reason", step.error().what}});
     job.fail(step.error().what);
   }

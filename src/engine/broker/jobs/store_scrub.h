@@ -12,7 +12,8 @@ struct StoreScrub {
   const ReplicaContext& context;
   std::function<void(Error)> damaged;  // called for a corrupt row; must end the process
 
-  // The first pass begins after a random fraction of the period, so that nodes do not scrub together.
+  // Verifies the store's checksums periodically. The first verification begins after a random fraction of the
+  // period, so that the nodes do not all verify at once.
   Task<void> run(Job& job);
 };
 

@@ -10,7 +10,8 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::int64_t kSweepPauseUs = 5'000;  // between steps; leaves most of the pipeline to clients
+// The pause between two commands that delete rows, which leaves most of the write capacity to clients.
+constexpr std::int64_t kSweepPauseUs = 5'000;
 
 }  // namespace
 
@@ -32,8 +33,9 @@ Task<void> Sweep::run(Job& job) const {
   }
 }
 
-// The queues that are due take turns, one command each. Once every queue has had a turn, a round ends after
-// one interval, so that a steady flow of dead letters into one queue does not delay the search for others.
+// The queues with too many or too old dead letters take turns, one command each. Once each has had a turn and
+// one interval has passed, the list is built again, so that a steady flow of dead letters into one queue does
+// not delay other queues.
 Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job) {
   const std::int64_t interval_us = context.settings.retention.interval_us;
   std::deque<store::QueueKey> due;

@@ -50,12 +50,13 @@ Task<void> TimerFiring::run(Job& job) {
   hold_ = Hold::none;
 
   const query::EncryptionKeys keys(deps_.cipher, deps_.state);
-  // The node may have been started from an old copy of its disk, so timers of mirrored queues first wait for
-  // the sink to repeat later erasures. The wait is short, so that timers do not depend on the bucket.
+  // The node may have been started from an old copy of its disk, with timers whose data was erased later. So
+  // until this time, the timers of queues that an S3 sink copies wait for the sink to replay such erasures
+  // from its bucket. The wait is short, so that timers do not depend on the bucket.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
-  // After a step that made progress, the next one follows at once. A step without progress read timers that
-  // have since been rescheduled, so the next one waits for a tick.
+  // If a batch of timers made progress, fire the next batch at once. Otherwise its timers had been
+  // rescheduled meanwhile, and the next batch waits for a tick.
   for (bool progressed = true;;) {
     if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
     if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(query::kTimersFireSwitch)) continue;
@@ -72,7 +73,8 @@ Task<void> TimerFiring::run(Job& job) {
     }
 
     if (due.tenants.empty()) {
-      // Every search reads the held timers again, so the pause grows with their number.
+      // Every search for due timers rereads those that may not fire yet, so the pause before the next search
+      // grows with their number.
       constexpr std::int64_t kRestPerHeldTimerUs = 2;
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
       if (!starting) note_hold(due);
@@ -96,8 +98,9 @@ void TimerFiring::note_hold(const DueTimers& due) {
     deps_.log.warn("timers_held", {{"reason", *warning()}});
 }
 
-// Returns true if a timer was removed or rescheduled. The failure of a whole command is caused by the node,
-// so it does not count against the timers' attempts. The planner handles the failures of individual timers.
+// Handles the response to a command that fires timers, and returns true if a timer was removed or
+// rescheduled. The failure of a whole command is caused by the node, so it does not count against the timers'
+// attempts. The failures of individual timers are handled within the command.
 bool TimerFiring::record(Job& job, const RequestResult<machine::Outcome>& response) {
   const auto* outcome = response ? std::get_if<machine::TimerFireOutcome>(&response->body) : nullptr;
   if (outcome == nullptr) {
@@ -127,7 +130,8 @@ class Step {
         entry_bytes_max_(entry_bytes_max),
         bytes_max_(std::min(bounds.timer_fire_bytes.get(), entry_bytes_max)) {}
 
-  // Returns false if the timer does not fit in this step. `cipher` is null unless the queue is encrypted.
+  // Adds a due timer to the commands. Returns false if that would exceed their size limit. `cipher` is null
+  // unless the queue is encrypted.
   bool add(store::TimerKey name, store::TimerRow row, const crypto::PayloadCipher* cipher) {
     std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
     if (cipher != nullptr && !std::exchange(row.encrypted, true))
@@ -172,7 +176,7 @@ class Step {
 
  private:
   struct OpenBatch {
-    std::size_t index = 0;  // in its tenant's command
+    std::size_t index = 0;  // the position of the batch in its tenant's TimerFireCommand
     Bytes hashes, frames;
   };
 
@@ -196,7 +200,7 @@ class Step {
       machine::PushBatch& batch = batches.emplace_back();
       batch.queue = name.queue;
       batch.partition = partition;
-      batch.encrypted = true;  // add() clears this for the first plaintext timer
+      batch.encrypted = true;  // add() clears this when it adds a timer whose payload is not encrypted
       batch.times.emplace();
     }
     return at->second;
@@ -223,11 +227,12 @@ class Step {
   std::size_t count_ = 0;
 };
 
-// Fills one step: first from each waiting queue that has room again, then from all other queues.
+// Collects the next due timers to fire: first from each queue that was full and has room again, then from all
+// other queues.
 struct DueSearch {
   using QueueName = WaitingTimers::QueueName;
-  // What a search has decided about a queue. It decides once, so that the queue's timers stay in order even
-  // if its hold ends during the search.
+  // Whether a queue's timers may fire, and how many. A search decides this once per queue, so that the timers
+  // stay in order even if the reason to delay them ends during the search.
   struct QueueState {
     bool is_held = false;
     std::int64_t room = 0;
@@ -244,7 +249,8 @@ struct DueSearch {
   bool lacks_key = false;
 
   DueTimers run() {
-    // Never resume after `now_us`, because the clock may have been set back.
+    // Never resume the search for due timers from a time after `now_us`, because the clock may have been set
+    // back.
     waiting.others_from_us = waiting.queues.empty() ? 0 : std::min(waiting.others_from_us, now_us);
     for (auto at = waiting.queues.begin(); at != waiting.queues.end() && !step.full();) {
       const bool has_room = state_of(rows.read(), at->first).room > 0;
@@ -264,9 +270,9 @@ struct DueSearch {
                          .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
   }
 
-  // Adds to the step the due timers of the queue `only` or, if that is null, of all queues that are not in
-  // `waiting`. Advances `from_us` to the first such timer and no further, because that timer may yet fail to
-  // fire. Returns whether there is such a timer.
+  // Adds to `step` the due timers of the queue `only` or, if that is null, of all queues that `waiting` does
+  // not list as full. Advances `from_us` to the first such timer and no further, because that timer may yet
+  // fail to fire. Returns whether there is such a timer.
   bool scan(std::int64_t& from_us, const QueueName* only) {
     bool found = false;
     query::RowScan timers(rows, store::kTimersDue, {});

@@ -22,30 +22,32 @@ struct DueTimers {
     std::string tenant;
     machine::TimerFireCommand fire;
   };
-  std::vector<TenantTimers> tenants;  // one command per tenant, ordered by earliest timer
-  std::int64_t held = 0;              // due timers that were passed over
-  bool lacks_key = false;             // some were passed over for lack of an encryption key
+  // One command per tenant that fires its due timers. The tenant with the earliest timer comes first.
+  std::vector<TenantTimers> tenants;
+  std::int64_t held = 0;   // the number of timers that are due but may not fire yet
+  bool lacks_key = false;  // true if some due timers cannot fire for lack of an encryption key
 };
 
-// Where the searches for due timers resume, so that those of a full queue are not read again in every step.
-// Times are log times.
+// The times from which the searches for due timers resume, so that the timers of a full queue are not read
+// again in every search. Times are in the clock that stamps log entries.
 struct WaitingTimers {
   using QueueName = std::pair<std::string, std::string>;  // tenant and queue
   // The queues that have been full, each with a time before which it has no due timer.
   std::map<QueueName, std::int64_t> queues;
-  std::int64_t others_from_us = 0;  // no other queue has a timer due before this
+  // No queue that is missing from `queues` has a timer due before this time.
+  std::int64_t others_from_us = 0;
 
-  // Call it before each search, with the earliest due time of the timers that were scheduled since the last
-  // search.
+  // Moves the times from which the search for due timers resumes back to `due_us`. Call it before each
+  // search, with the earliest due time of the timers that were scheduled since the last search.
   void scheduled(std::int64_t due_us);
 };
 
-// Returns the earliest timers due at `now_us` (log time), within the limits of `settings`, `bounds` and
-// `entry_bytes_max`; the first timer is included whatever its size. Takes the store's read lock. It passes
-// over the queues for which may_lack_erasures() holds at `restored_at`, because a restored backup may have
-// timers of entities that were erased later. A queue with a maxSize gets as many timers as it has room for. A
-// plaintext timer of a queue that has since been encrypted is encrypted with `cipher`; if `cipher` is null,
-// that timer and the later ones of its queue are passed over.
+// Returns the commands that fire the earliest timers due at `now_us` (in the clock that stamps log entries),
+// within the limits of `settings`, `bounds` and `entry_bytes_max`; the first timer is included whatever its
+// size. Takes the store's read lock. It skips the queues for which may_lack_erasures() is true at
+// `restored_at`, because a restored backup may have timers whose data was erased later. A queue with a
+// maxSize gets as many timers as it has room for. A plaintext timer of a queue that has since been encrypted
+// is encrypted with `cipher`; if `cipher` is null, that timer and the later ones of its queue are skipped.
 DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const TimerSettings& settings,
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
                      WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds,
@@ -54,25 +56,28 @@ DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const
 // Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
 std::string raw_message(BytesView payload);
 
-// Only one step is in flight, so no timer is submitted twice and the timers of a partition stay in order. The
-// referenced objects must outlive this one.
+// The leader's job that turns due timers into messages. Only one batch of timers is in flight, so no timer is
+// submitted twice and the timers of a partition stay in order. The referenced objects must outlive this one.
 class TimerFiring {
  public:
   struct Dependencies {
     const query::StateReads& state;
     Clock& clock;
     Random& random;
-    std::function<std::int64_t()> lead_us;  // log time minus wall time
+    // Returns how far the clock that stamps log entries is ahead of the wall clock.
+    std::function<std::int64_t()> lead_us;
     Logger log;
-    std::int64_t node_started_at_us = 0;            // wall time
-    const crypto::PayloadCipher* cipher = nullptr;  // null on a node without a key
+    std::int64_t node_started_at_us = 0;  // the wall time at which this node started
+    // Encrypts payloads; null on a node without an encryption key.
+    const crypto::PayloadCipher* cipher = nullptr;
   };
   TimerFiring(Submit submit, Dependencies deps, TimerSettings settings, std::uint64_t entry_bytes_max,
               const Bounds& bounds = kDefaultBounds);
   Task<void> run(Job& job);
-  // Reports that a timer due at `due_us` (log time) has been applied. Thread-safe.
+  // Reports that an applied entry has scheduled a timer for `due_us`, in the clock that stamps log entries.
+  // Wakes the job if the timer is already due. Thread-safe.
   void scheduled(std::int64_t due_us);
-  // Says why due timers are held, if any are. Thread-safe.
+  // Returns a warning for the operator if timers are due but may not fire, with the reason. Thread-safe.
   std::optional<std::string> warning() const;
 
  private:
@@ -89,7 +94,8 @@ class TimerFiring {
   const Bounds& bounds_;
   std::atomic<Job*> job_{nullptr};
   std::atomic<Hold> hold_{Hold::none};
-  std::atomic<std::int64_t> scheduled_us_{store::kNever};  // the earliest due time since the last step
+  // The earliest due time of the timers that were scheduled since the last search for due timers.
+  std::atomic<std::int64_t> scheduled_us_{store::kNever};
   std::int64_t retry_at_ = 0;
   ErrorCode last_error_ = ErrorCode::none;  // the error code last logged; cleared on success
 };

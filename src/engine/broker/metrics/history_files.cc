@@ -14,7 +14,8 @@ namespace queen::broker {
 namespace {
 
 constexpr std::uint64_t kFileBytesMax = 256ULL << 20;  // far above any valid file
-// The rows up to the row limit are spread over at least this many files, because only whole files are pruned.
+// A new file of queue or consumer group metrics is begun once the current one has the row limit divided by
+// this, because old rows can be deleted only as whole files.
 constexpr std::uint64_t kQueueFilesMin = 8;
 constexpr std::string_view kNames[] = {"node", "queue", "group"};
 
@@ -27,7 +28,8 @@ struct HistoryFormat {
   static void write(auto& out, std::uint64_t count) { append_varint(out.bytes(), count); }
   static void read(auto& in, std::uint64_t& count) { count = take_varint(in.bytes()); }
 
-  // Another build may have more or fewer counters.
+  // Encodes or decodes the counters of a row, preceded by their number, because another version of Queen may
+  // have more or fewer counters.
   static void counters(auto& io, auto& known) {
     auto count = static_cast<std::uint8_t>(known.size());
     auto unknown = known[0];
@@ -77,7 +79,7 @@ bool visit_history_row(BytesView body, const auto& visit) {
 
 void HistoryFiles::open() {
   const auto names = disk_.list(directory_);
-  if (!names) return;  // no history, or it is unreadable
+  if (!names) return;  // the directory of the metrics history is missing or unreadable
   for (const auto& entry : *names) {
     // A file is named <kind>-<hour>-<serial>.rows.
     std::string_view name = entry.name;
@@ -136,7 +138,8 @@ Status HistoryFiles::write(Kind kind, std::int64_t hour_us, BytesView records, s
   return {};
 }
 
-// Never appends to a file of an earlier run, which may end in a partial record.
+// Creates a new metrics file. A file from an earlier process is never continued, because it may end in a
+// partial record.
 Status HistoryFiles::begin_file(Kind kind, std::int64_t hour_us) {
   writer(kind).file.reset();
   if (Status status = disk_.make_dirs(directory_); !status) return status;

@@ -50,7 +50,8 @@ Task<void> ReplicaMetrics::write_history(Job& job) {
     if (parts_.clock.mono_us() < flush_at_us) continue;
 
     if (!flush()) job.fail("the history could not be written; the log says why");
-    // If the timer fired slightly early, do not start a tiny extra period.
+    // If this flush ran slightly before the end of its period, skip that boundary, so that no tiny extra
+    // period is written.
     const std::int64_t in_us = next_flush_in_us();
     flush_at_us = parts_.clock.mono_us() + in_us + (in_us < settings_.flush_us / 10 ? settings_.flush_us : 0);
   }
@@ -114,7 +115,8 @@ Task<void> ReplicaMetrics::measure_lag(Job& job) {
   }
 }
 
-// Aligns flushes to multiples of the period on the wall clock.
+// Returns the time until the metrics are next written to disk, which is at a multiple of the flush period on
+// the wall clock.
 std::int64_t ReplicaMetrics::next_flush_in_us() const {
   const std::int64_t passed = parts_.clock.wall_us() % settings_.flush_us;
   return settings_.flush_us - std::max<std::int64_t>(passed, 0);
@@ -155,7 +157,8 @@ std::vector<GroupLagRow> ReplicaMetrics::sampled_lag() const {
 
 std::vector<QueueOpsRow> ReplicaMetrics::with_parked(std::vector<QueueOpsRow> rows) const {
   auto all_parked = parts_.parked();
-  rows.reserve(rows.size() + all_parked.size());  // `known` points into `rows`
+  // Reserve first, because `known` points into `rows`, which must therefore not be reallocated.
+  rows.reserve(rows.size() + all_parked.size());
   std::map<std::pair<std::string_view, std::string_view>, std::uint64_t*> known;
   if (!all_parked.empty())
     for (QueueOpsRow& row : rows) known[{row.tenant, row.queue}] = &row.parked;
@@ -167,8 +170,8 @@ std::vector<QueueOpsRow> ReplicaMetrics::with_parked(std::vector<QueueOpsRow> ro
       rows.push_back({0, std::move(parked.tenant), std::move(parked.queue), {}, parked.count});
   }
 
-  // Date each row no earlier than the minute in which its queue was created. A period can run into the next
-  // minute, and readers would attribute a row from before that minute to a deleted queue of the same name.
+  // Date each row of metrics no earlier than the minute in which its queue was created. A flush period can
+  // begin before that minute, and readers would then attribute the row to a deleted queue of the same name.
   const std::int64_t now = parts_.clock.wall_us();
   for (QueueOpsRow& row : rows)
     row.from_us =
@@ -176,7 +179,8 @@ std::vector<QueueOpsRow> ReplicaMetrics::with_parked(std::vector<QueueOpsRow> ro
   return rows;
 }
 
-// Returns whether the NodeRow was written.
+// Writes the current period's metrics to the history files, and begins the next period. Returns whether the
+// node-wide row was written.
 bool ReplicaMetrics::flush() {
   const MutexLock lock(flush_mutex_);
   const std::int64_t now = parts_.clock.wall_us();
@@ -210,7 +214,8 @@ bool ReplicaMetrics::flush() {
   }
   files_.prune(now);
 
-  // Snap to the period boundary if the timer fired close to it.
+  // Begin the next period at the exact multiple of the flush period, if this flush ran within a tenth of a
+  // period of it.
   const std::int64_t near = (now + settings_.flush_us / 10) / settings_.flush_us * settings_.flush_us;
   period_from_us_ = std::abs(now - near) < settings_.flush_us / 10 ? near : now;
   return written_until_us_ == now;
@@ -257,7 +262,8 @@ std::vector<QueueOpsRow> ReplicaMetrics::queue_rows(const std::string& tenant, s
 
 std::vector<LagPoint> ReplicaMetrics::lag_history(const LagQuery& query) const {
   std::vector<LagPoint> out;
-  // Rows from before the queue was created belong to a deleted queue of the same name.
+  // Ignore lag samples from before the queue was created, because they belong to a deleted queue of the same
+  // name.
   const std::int64_t from_us =
       std::max(query.from_us, created_at(query.tenant, query.queue).value_or(INT64_MAX));
   const auto add = [&](const GroupLagRow& row) {
@@ -319,9 +325,11 @@ std::vector<QueueOpsRow> QueueCounterTable::take() {
   for (Shard& shard : shards_) {
     const MutexLock lock(shard.mutex);
     for (auto at = shard.counters.begin(); at != shard.counters.end();) {
-      // No new reference can be taken under the lock, so erasing unreferenced counters loses nothing.
+      // Counters that a request still refers to must stay in the table. No new reference can be taken while
+      // the lock is held, so the others can be erased without losing counts.
       const bool in_use = at->second.use_count() > 1;
-      // use_count() is a relaxed load, so take() could otherwise miss the counts of the last holder.
+      // use_count() is a relaxed load. Without this fence, take() could miss counts that another thread added
+      // just before it dropped its reference.
       std::atomic_thread_fence(std::memory_order_acquire);
       OpCounts ops = at->second->take();
       const bool active = !ops.empty();

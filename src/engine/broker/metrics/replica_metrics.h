@@ -40,18 +40,19 @@ class OpCounters {
   std::array<std::atomic<std::uint64_t>, kOps> counts_{};
   std::atomic<std::uint64_t> lag_count_{0}, lag_sum_{0}, lag_max_{0};
 };
-using OpCountersPtr = std::shared_ptr<OpCounters>;  // shared by the table and requests in flight
+// Counters are owned jointly by the QueueCounterTable and by the requests in flight that update them.
+using OpCountersPtr = std::shared_ptr<OpCounters>;
 
-// Thread-safe. Looking up a known queue takes only a shared lock.
+// The request counters of each active queue. Thread-safe. Looking up a known queue takes only a shared lock.
 class QueueCounterTable {
  public:
-  // The table holds at most kQueuesMax queues; requests to further queues count only in the replica's totals.
-  // Rejected requests can name any number of queues that do not exist, and no tenant is charged for their
-  // counters, so the table has room for only kSpareQueues of those.
+  // The table holds the counters of at most kQueuesMax queues; requests to further queues count only in the
+  // replica's totals. Rejected requests can name any number of queues that do not exist, and no tenant is
+  // charged for the memory of their counters, so the table has room for only kSpareQueues of those.
   static constexpr std::size_t kQueuesMax = 100'000, kSpareQueues = 8192;
 
-  // Sizes the table for the number of queues that exist. That number is doubled, because the shards fill
-  // unevenly.
+  // Sets the capacity of the counter table from the number of queues that exist. That number is doubled,
+  // because the table's shards fill unevenly.
   void expect(std::size_t queues) { capacity_ = std::min(2 * queues + kSpareQueues, kQueuesMax); }
   // Returns the queue's counters, creating them if needed, or null if the table is full.
   OpCountersPtr of(std::string_view tenant, std::string_view queue);
@@ -72,7 +73,7 @@ class QueueCounterTable {
     bool operator()(const NameView& a, const NameView& b) const { return a == b; }
   };
   struct Shard {
-    mutable SharedMutex mutex;  // the counters are atomic
+    mutable SharedMutex mutex;  // guards only the map, because the counters themselves are atomic
     std::unordered_map<Name, OpCountersPtr, Hash, Equal> counters GUARDED_BY(mutex);
   };
   static constexpr std::size_t kShards = 16;
@@ -94,8 +95,9 @@ struct CounterHandle {
   }
 };
 
-// Thread-safe. Row queries hold flush_mutex_ shared and a flush holds it exclusively, both across file I/O.
-// No other lock is taken under last_mutex_.
+// The counters and the metrics history of one replica. Thread-safe. Queries of the history hold flush_mutex_
+// shared, and writing the history holds it exclusively, both across file I/O. No other lock is taken under
+// last_mutex_.
 class ReplicaMetrics final : public Metrics {
  public:
   struct Parts {
@@ -105,16 +107,18 @@ class ReplicaMetrics final : public Metrics {
     Executor& files;  // the executor on which write_history() runs
     std::function<ReplicaGauges()> gauges;
     std::function<std::vector<ParkedPops>()> parked;
-    std::function<bool()> storage_full;  // if true, queue rows are not written
+    // While this returns true, the metrics history of queues and consumer groups is not written.
+    std::function<bool()> storage_full;
     std::function<std::shared_ptr<const StateSample>()> state;
   };
   ReplicaMetrics(Parts parts, const std::string& data_directory, MetricsSettings settings, const Logger& log);
 
-  // The two jobs. write_history() samples the gauges and writes the rows. measure_lag() records how late the
-  // timers of its executor fire.
+  // Two background jobs. write_history() samples the gauges and periodically writes the metrics to the
+  // history files. measure_lag() records how late the timers of its executor fire.
   Task<void> write_history(Job& job);
   Task<void> measure_lag(Job& job);
-  // Writes the current period's rows. Call it after both jobs have stopped. Idempotent.
+  // Writes the metrics of the last, unfinished period to the history files. Call it after write_history() and
+  // measure_lag() have stopped. Idempotent.
   void finish();
 
   CounterHandle of(std::string_view tenant, std::string_view queue);
@@ -143,26 +147,32 @@ class ReplicaMetrics final : public Metrics {
   NodeRow running_row() const REQUIRES_SHARED(flush_mutex_);
   std::vector<QueueOpsRow> with_parked(std::vector<QueueOpsRow> rows) const REQUIRES_SHARED(flush_mutex_);
   std::vector<GroupLagRow> sampled_lag() const;
-  // Returns nullopt if there is no such queue.
+  // Returns the time at which the queue was created, or nullopt if there is no such queue.
   std::optional<std::int64_t> created_at(std::string_view tenant, std::string_view queue) const;
 
   const Parts parts_;
   const MetricsSettings settings_;
   const std::int64_t started_mono_us_;
-  OpCounters node_, loop_;  // current period; loop_ uses only the lag
+  // The replica's request counters and the lateness of its timers, both since the history was last written.
+  // `loop_` uses only the lag fields.
+  OpCounters node_, loop_;
   QueueCounterTable queues_;
 
   mutable SharedMutex flush_mutex_;
   HistoryFiles files_ GUARDED_BY(flush_mutex_);
   std::int64_t period_from_us_ GUARDED_BY(flush_mutex_) = 0;
-  std::int64_t written_until_us_ GUARDED_BY(flush_mutex_) = 0;  // 0: no row was written yet
+  // The time up to which the history files have node-wide metrics; 0 if they have none.
+  std::int64_t written_until_us_ GUARDED_BY(flush_mutex_) = 0;
   bool finished_ GUARDED_BY(flush_mutex_) = false;
 
   mutable Mutex last_mutex_;
-  GaugeSamples samples_ GUARDED_BY(last_mutex_);  // current period
-  OpCounts node_before_ GUARDED_BY(last_mutex_);  // total of completed periods
+  // The gauge samples taken since the history was last written.
+  GaugeSamples samples_ GUARDED_BY(last_mutex_);
+  // The replica's request counts from startup until the history was last written.
+  OpCounts node_before_ GUARDED_BY(last_mutex_);
   LagSum loop_before_ GUARDED_BY(last_mutex_);
-  ProcessUsage used_ GUARDED_BY(last_mutex_);  // at the previous sample
+  // The CPU time and memory of the process when the gauges were last sampled.
+  ProcessUsage used_ GUARDED_BY(last_mutex_);
   std::int64_t used_mono_us_ GUARDED_BY(last_mutex_) = 0;
   std::vector<QueueOpsRow> last_rows_ GUARDED_BY(last_mutex_);
 };

@@ -21,13 +21,15 @@ void count_error(OpCounters& node, ErrorCode code) {
   if (code == ErrorCode::queue_full) node.add(Op::queue_full, 1);
 }
 
-// Collects the counters of the distinct queues of a request in `handles`, and returns indexes of them.
+// Looks up the counters of each distinct queue of a request once, and appends them to `handles`. Its methods
+// return a queue's position in `handles`.
 class QueueIndex {
  public:
   QueueIndex(ReplicaMetrics& metrics, std::string_view tenant, SmallVector<CounterHandle, 1>& handles)
       : metrics_(metrics), tenant_(tenant), handles_(handles) {}
 
-  // `queue` must outlive this.
+  // Returns the position of the queue's counters in `handles_`, adding them if needed. `queue` must outlive
+  // this object.
   std::uint32_t of_queue(std::string_view queue) {
     const auto count = static_cast<std::uint32_t>(handles_.size());
     if (count == 0) first_ = queue;
@@ -36,8 +38,8 @@ class QueueIndex {
     return index;
   }
 
-  // `id` and `view` must outlive this. A partition that the tenant does not own maps to the
-  // empty queue name.
+  // Returns the position in `handles_` of the counters of the partition's queue. A partition that the tenant
+  // does not own maps to the empty queue name. `id` and `view` must outlive this object.
   std::uint32_t of_partition(const store::View& view, std::string_view id) {
     if (id == last_id_ && !id.empty()) return last_;
     last_id_ = id;
@@ -65,8 +67,10 @@ struct AckContext {
   OpCounters* node = nullptr;
   bool transaction = false;
   SmallVector<CounterHandle, 1> queues;
-  SmallVector<AckMark, 1> items;      // the items of all acks, in order
-  std::vector<std::uint32_t> pushes;  // queue index of each push batch
+  // One element for each message that the request acknowledges, in request order.
+  SmallVector<AckMark, 1> items;
+  // For each batch that the transaction pushes, the position of its queue in `queues`.
+  std::vector<std::uint32_t> pushes;
 
   void count(const RequestResult<machine::Outcome>& response) const;
   void count_items(std::span<const machine::AckOutcome> acks) const;
@@ -82,7 +86,8 @@ void AckContext::count(const RequestResult<machine::Outcome>& response) const {
   }
 
   const auto* whole = std::get_if<machine::TransactionOutcome>(&response->body);
-  if (whole != nullptr && !whole->reason.empty()) return;  // rolled back
+  // The transaction was rolled back, so nothing is counted.
+  if (whole != nullptr && !whole->reason.empty()) return;
   node->add(call, 1);
   for (const CounterHandle& handle : queues)
     if (handle.queue) handle.queue->add(call, 1);
@@ -147,14 +152,15 @@ CounterHandle counters_of_queue(ReplicaMetrics& metrics, const store::Queue& que
   return metrics.of(queue.tenant, queue.name);
 }
 
-// Returns the retention rule that removes the oldest message of a partition, or nullopt for a purge.
+// Returns the counter of the retention rule by age that removes the oldest message of a partition. Returns
+// nullopt if that message has not expired, so that its removal has another cause.
 std::optional<Op> removal_cause(const store::View& view, Pid pid, const store::Partition& partition,
                                 std::int64_t now_us) {
   const auto& row = view.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
 
-  // A sink's hold is ignored here, because it only delays a removal and does not change the rule that causes
-  // it.
+  // Ignore that retention may wait for an S3 sink to copy the messages, because that only delays a removal
+  // and does not change the rule that causes it.
   const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
   if (timestamp >= cutoffs.furthest()) return std::nullopt;
@@ -198,7 +204,8 @@ RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& c
              const RequestResult<PopResponse>& response) { count_pop(tenant, queue, response); };
 }
 
-// `tenant` is set only for a pop by namespace or task, where each claim names its own queue.
+// Counts a pop and the messages that it delivered. `tenant` is set only for a pop that selects queues by
+// namespace or task, where each part of the response names its own queue.
 void RequestMetrics::count_pop(const std::string& tenant, const CounterHandle& queue,
                                const RequestResult<PopResponse>& response) {
   queue.add(Op::pop_requests, 1);
@@ -268,8 +275,8 @@ void RequestMetrics::other(const machine::Outcome& outcome) {
   }
 }
 
-// Counts the messages that a new partition start removes. All of them are attributed to the retention rule
-// that removes the first.
+// Counts the messages that are removed when a partition's start offset advances. All of them are attributed
+// to the retention rule that removes the first.
 void RequestMetrics::count_removal(const machine::PartitionStartSet& start, std::int64_t now_us) {
   const auto view = store_.read();
   const auto row = view->partition(start.pid);

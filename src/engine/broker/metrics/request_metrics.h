@@ -7,8 +7,8 @@
 
 namespace queen::broker {
 
-// Thread-safe. Call push(), pop() or ack() before submitting the command, and pass the command's result to
-// the function that it returns.
+// Updates the metrics of client requests. Thread-safe. Call push(), pop() or ack() before submitting the
+// command, and pass the command's result to the function that it returns.
 class RequestMetrics {
  public:
   template <class T>
@@ -22,18 +22,21 @@ class RequestMetrics {
 
     OpCounters& node;
     SmallVector<CounterHandle, 1> queues{};
-    SmallVector<std::uint32_t, 1> queue_of_batch{};  // indexes of `queues`
+    // For each pushed batch, the position of its queue's counters in `queues`.
+    SmallVector<std::uint32_t, 1> queue_of_batch{};
   };
   PushCount push(const machine::Command& command);
   Count<PopResponse> pop(const machine::Command& command);
   // `command` must hold an AckCommand or a TransactionCommand.
   Count<machine::Outcome> ack(const machine::Command& command);
-  // Counts a Kafka Produce as a push, and a commit with records as a transaction.
+  // Counts a Kafka Produce as a push, and the commit of a Kafka transaction that has records as a
+  // transaction.
   void produced(std::string_view tenant, const RequestResult<machine::Outcome>& result);
-  // Counts a timer firing or a stream cycle, and ignores other outcomes.
+  // Counts the outcomes of firing timers, of redelivering dead letters and of a stream-processing cycle.
+  // Ignores other outcomes.
   void other(const machine::Outcome& outcome);
-  // Counts the partitions that an entry creates and deletes and the messages that retention removes, and
-  // drops the metrics of a tenant that it purges. Call it before the entry is applied.
+  // Counts the partitions that a log entry creates and deletes and the messages that retention removes in it,
+  // and drops the metrics of a tenant that it deletes. Call it before the entry is applied.
   void entry(const machine::Entry& entry);
 
  private:

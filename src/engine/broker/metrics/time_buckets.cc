@@ -55,14 +55,16 @@ OpCounts total_of(const StatsByBucket& buckets) {
 
 StatsByBucket node_buckets(const Metrics& metrics, const TimeBuckets& range) {
   std::vector<NodeRow> rows = metrics.node_rows(range.from_us, range.to_us);
-  std::ranges::stable_sort(rows, {}, &NodeRow::from_us);  // GaugeRange::last needs time order
+  // Sort by time, because each bucket reports the gauge values of the row that was added last.
+  std::ranges::stable_sort(rows, {}, &NodeRow::from_us);
   StatsByBucket out;
   for (const NodeRow& row : rows) out[range.start_of(row.from_us)].add(row);
   return out;
 }
 
 std::optional<BucketStats> node_stats_since(const Metrics& metrics, std::int64_t since_us) {
-  // Rows are selected by their start, which can be one flush period (METRICS_FLUSH_MS) before their end.
+  // An upper bound on the time that one row of metrics covers (METRICS_FLUSH_MS). node_rows() selects rows by
+  // their start, so the searched range is widened by this much.
   constexpr std::int64_t kPeriodUsMax = kHourUs + kMinuteUs;
   BucketStats out;
   for (const NodeRow& row : metrics.node_rows(since_us - kPeriodUsMax, since_us + kPeriodUsMax))
