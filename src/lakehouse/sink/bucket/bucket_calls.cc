@@ -6,10 +6,11 @@
 namespace queen::sink {
 namespace {
 
-// Minimum delay between requests for the same key, even while draining.
+// Minimum delay before a failed request to the bucket is repeated, even while the sink is stopping.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
 constexpr std::int64_t kListFailingUs = 15 * kSecondUs;
-constexpr int kListRetriesMax = 6;  // for a bucket so slow that every HEAD seems to have been retried
+// Ends the retries of a failing LIST even if the bucket is so slow that it always seems to be down.
+constexpr int kListRetriesMax = 6;
 
 template <class T, class Request>
 Task<tl::expected<T, RunStop>> read_with_retries(QueueContext& context, Lease& lease, std::string what,
@@ -41,8 +42,9 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
     context.record_error("list_failed", message);
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
 
-    // If the whole bucket is down, the listing is not given up. A HEAD tells the two cases apart: if it took
-    // long enough to have been retried, the bucket was down, and the time limit starts again.
+    // A failing LIST is given up after a time limit, but not if the whole bucket is down. A HEAD tells the
+    // two cases apart: if it took long enough to have been retried, the bucket was down, and the time limit
+    // starts again.
     const std::int64_t sent_us = context.now_us();
     auto head = co_await head_object(context, lease, any_key);
     if (!head) co_return tl::unexpected(std::move(head.error()));
@@ -56,9 +58,9 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
   co_return co_await context.interrupt.retry<ListedPage>(context.sink.random, attempt, kStoreWaitUs);
 }
 
-// Cancels an upload once the lease may have expired. An owner that is cut off from its cluster does not learn
-// that it has lost the lease, but its retries and parts must still end before the next owner stops waiting
-// for them. `uploading` holds the object's key, and expires when the request ends.
+// Cancels an upload once this node's lease on the queue may have expired. A node that is cut off from its
+// cluster does not learn that it has lost the lease, but its requests must still end before the queue's next
+// owner stops waiting for them. `uploading` holds the object's key, and expires when the upload ends.
 void cancel_when_overdue(SinkContext& sink, const Lease& lease, std::weak_ptr<const std::string> uploading) {
   sink.executor.post_after(lease.refresh_every_us(), [&sink, &lease, uploading = std::move(uploading)] {
     const auto key = uploading.lock();
@@ -170,8 +172,8 @@ Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std
     while (true) {
       if (lease.lost()) co_return lost_lease();
       if (context.mirroring != nullptr && context.interrupt.any()) co_return RunStop{QueueState::drained, ""};
-      // The next owner waits only for requests that began while the lease was valid. So a lease that may have
-      // expired is refreshed before the PUT is sent.
+      // The next node to own the queue waits only for PUTs that began while this node's lease was valid. So a
+      // lease that may have expired is refreshed before the PUT is sent.
       if (!lease.overdue()) break;
       const auto refreshed = co_await lease.refresh();
       if (!refreshed) co_await context.interrupt.pause(kStoreWaitUs, kStoreWaitUs);

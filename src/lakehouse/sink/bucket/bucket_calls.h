@@ -22,41 +22,46 @@ inline RunStop lost_lease() {
 }
 RunStop cannot_read(std::string_view key, std::string_view why);
 
-// Returns a stop if the lease is lost or the task is interrupted. For work that has written nothing yet, and
-// so can end at once.
+// Returns a reason to stop working on the queue if its lease is lost, or if its task was asked to stop or
+// hand the queue off. Use it in work that has written nothing yet, and so can end at once.
 std::optional<RunStop> interrupted(const QueueContext& context, const Lease& lease);
 
-// Records a failed read in the queue's status. Returns the stop if the read must not be retried, and
-// otherwise nullopt.
+// Records a failed read of the bucket in the queue's status. Returns nullopt if the read should be retried,
+// and otherwise the reason to stop working on the queue.
 std::optional<RunStop> read_failed(QueueContext& context, Lease& lease, std::string_view what,
                                    const s3::S3Error& error);
-// Like read_failed(), for a call to the broker. `event` names the log line.
+// Records a failed call to the broker in the queue's status, and logs it as `event`. Returns nullopt if the
+// call should be retried, and otherwise the reason to stop working on the queue.
 std::optional<RunStop> call_failed(QueueContext& context, const char* event, std::string_view what,
                                    const CallError& error);
 
-// A page of keys; nullopt if it could not be listed.
+// One page of a listing of the bucket's keys; nullopt if the bucket could not be listed.
 using ListedPage = tl::expected<std::optional<s3::Listing>, RunStop>;
-enum class Listed : std::uint8_t { done, unavailable, stuck };  // stuck: a page did not advance
-// Handles one page of keys, and returns whether to list another. The next page follows `after`, which is the
-// last of `keys` unless the visitor changes it.
+// How a listing of the bucket ended. `stuck` means that a page did not advance past the one before.
+enum class Listed : std::uint8_t { done, unavailable, stuck };
+// Handles one page of a listing of the bucket, and returns whether to list another. The next page begins
+// after the key `after`, which is the last of `keys` unless the visitor changes it.
 using KeysVisitor = std::function<Task<bool>(const std::vector<std::string>& keys, std::string& after)>;
-// Visits the pages that `fetch` returns, beginning with the keys that follow `after`.
+// Calls `visit` with each page of bucket keys that `fetch` returns, beginning after the key `after`.
 Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
                                               std::string after, KeysVisitor visit);
 
-// Mirroring must go on even if the bucket does not allow listing. So the next two functions log a warning and
-// give up if LIST has failed for 15 s while the bucket answers other requests.
+// Copying a queue to the bucket must go on even if the bucket does not allow listing. So each_page() and
+// list_keys() below log a warning and give up if LIST has failed for 15 s while the bucket answers other
+// requests.
 
-// Visits the keys that start with `prefix` and follow `after`.
+// Lists the bucket's keys that start with `prefix` and sort after `after`, and calls `visit` with each page.
 Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
                                               std::string after, KeysVisitor visit);
-// All keys that start with `prefix`. Nullopt if the listing is unavailable or stuck.
+// Returns all keys in the bucket that start with `prefix`, or nullopt if listing fails or does not advance.
 Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
                                                                                Lease& lease,
                                                                                std::string prefix);
 
-enum class Interruptible : bool { no, yes };  // yes: after an interrupt, not even one request is sent
-// The object, or its size in bytes; nullopt if the key is absent.
+// With `yes`, a task that has been asked to stop does not even send the first attempt at a request.
+enum class Interruptible : bool { no, yes };
+// get_object() returns the content of an object in the bucket, and head_object() its size in bytes. Both
+// return nullopt if the key is absent.
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,
                                                              const std::string& key, std::uint64_t bytes_max);
 Task<tl::expected<std::optional<std::uint64_t>, RunStop>> head_object(
@@ -68,11 +73,14 @@ Task<tl::expected<s3::RemoveDone, RunStop>> remove_object(QueueContext& context,
 // supports that, a request that was stalled during a takeover cannot replace what the next owner has
 // committed.
 enum class IfExists : std::uint8_t {
-  overwrite,           // for keys whose content is the same for every owner
-  overwrite_as_owner,  // once a refresh of the lease has shown that no later owner wrote the object
-  end_run,             // so that the next run finds the object
+  overwrite,  // an unconditional PUT, for keys to which every node writes the same content
+  // Refreshes the queue's lease, to prove that no later owner wrote the existing object, and then overwrites
+  // it.
+  overwrite_as_owner,
+  end_run,  // Stops work on the queue, so that the next recovery finds the existing object.
 };
-// Sends requests only while the lease is valid. An interrupt ends only the uploads of maintenance.
+// Uploads an object, sending requests only while this node's lease on the queue is valid. A request to stop
+// the task ends an upload of table maintenance, but not one of new records.
 Task<std::optional<RunStop>> put_object(QueueContext& context, Lease& lease, std::string key,
                                         std::shared_ptr<const Bytes> body, std::string content_type,
                                         IfExists if_exists = IfExists::overwrite);

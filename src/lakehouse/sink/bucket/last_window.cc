@@ -10,7 +10,8 @@
 namespace queen::sink {
 namespace {
 
-// The queue's path under the prefix that its last window was written to.
+// Returns the queue's place in the bucket, with the key prefix under which its last committed window was
+// written.
 LakePath last_window_path(const QueueContext& context, const Committed& pointer) {
   LakePath path = context.path;
   path.prefix = pointer.manifest.substr(0, pointer.manifest.rfind("/_queen/"));
@@ -25,14 +26,15 @@ std::string last_window_location(const QueueContext& context, const Committed& p
   return to_valid_utf8(context.sink.unit.bucket + "/" + pointer.manifest);
 }
 
-// Returns the bucket that a stored intent names, or an empty string if the intent is corrupt or names none.
+// Returns the bucket named in an intent (the KV row that announces a window's upload), or an empty string if
+// the row is corrupt or names none.
 std::string bucket_of_intent(std::string_view json) {
   if (const auto maintenance = parse_maintenance_intent(json)) return maintenance->bucket;
   const auto intent = parse_intent(json);
   return intent ? intent->details.bucket : "";
 }
 
-// Returns whether the bucket has no manifest under `path`; false if it cannot be listed.
+// Returns whether the bucket has no window manifest of the queue at `path`; false if it cannot be listed.
 Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& lease, const LakePath& path) {
   const std::string key = manifest_key(path, 1), folder = key.substr(0, key.rfind('/') + 1);
   bool empty = true;
@@ -118,8 +120,8 @@ Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Leas
   const auto intent = co_await context.sink.calls.kv_one(kv_get(intent_key(unit.sink, context.queue)));
   if (!intent) co_return RunStop{QueueState::fenced, format_error("kv intent", intent.error())};
   const std::string earlier = intent->row ? bucket_of_intent(intent->row->value) : "";
-  // A change from one lake directory to another does not count as a new bucket. bind_directory() accepts the
-  // second directory only if it has the id of the first, so it is a copy.
+  // If the lake is a local directory (a path that starts with `/`), a change of path does not count as a new
+  // bucket. bind_directory() accepts the new directory only if it has the id of the old one, so it is a copy.
   const bool copied_directory = earlier.starts_with('/') && unit.bucket.starts_with('/');
   if (earlier.empty() || earlier == unit.bucket || copied_directory) co_return bucket_behind(location);
 
@@ -141,8 +143,8 @@ Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& l
   if (!missing) co_return missing.error();
   if (missing->empty()) co_return std::nullopt;
 
-  // The object may be gone because another node has taken the lease, committed the window and merged its
-  // files. That is not a failure, so the lease is checked first.
+  // An object that this node has just uploaded may be gone because another node has taken over the queue,
+  // committed the window and merged its files. That is not a failure, so the lease is checked first.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "

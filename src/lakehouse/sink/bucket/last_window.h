@@ -14,33 +14,36 @@
 
 namespace queen::sink {
 
-// Returns whether the manifest of `pointer` is missing although no maintenance has deleted it. Retries
-// transient errors. False if it is under an earlier prefix that the sink may no longer read.
+// Returns whether the bucket lacks the manifest of the last committed window, which `pointer` names, although
+// maintenance has not deleted it. Retries transient errors. Returns false if the manifest is under an earlier
+// key prefix that the sink may no longer read.
 Task<tl::expected<bool, RunStop>> lacks_last_window(QueueContext& context, Lease& lease,
                                                     const Committed& pointer);
 
 enum class EarlierWindows : bool { in_other_bucket, given_up };
-// Records that the queue may go on in this bucket without the manifest of `pointer`, and deletes the
-// operator's request at continue_key(), in one fenced write. Windows that are given up are reported as an
-// unknown loss, because only their manifests had the counts.
+// Records that the queue may go on although the bucket lacks the manifest of its last committed window, and
+// deletes the operator's `lake continue` request, in one KV write under the lease. With `given_up`, the
+// earlier windows are reported as a loss of unknown size, because only their manifests had the record counts.
 Task<std::optional<RunStop>> accept_missing_window(QueueContext& context, Lease& lease,
                                                    const Committed& pointer, EarlierWindows earlier);
 
-// Fails the queue if it lacks its last window, unless that was accepted. A change to a bucket that has no
-// window of the queue is taken as deliberate, and accepted here.
+// Fails the queue if the bucket lacks its last committed window, unless accept_missing_window() has allowed
+// that. If the sink was switched to another bucket that has no window of the queue, the gap is taken as
+// deliberate, and accepted here.
 Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Lease& lease,
                                                      const Committed& pointer);
 
-// Call it after the uploads of the window that follows `pointer`. Does check_bucket_not_behind(), and also
-// fails the queue if one of `first_uploads` is gone. An older copy of the bucket that was put back during the
-// upload may have the last window and the later uploads, but not the first ones. The next run then writes the
-// window again.
+// Checks, between a window's upload and its commit, that the bucket was not replaced by an older copy. Fails
+// the queue if the bucket lacks the previous window, which `pointer` names, or one of `first_uploads`, the
+// objects that were uploaded first: a copy that was put back during the upload would have only the later
+// ones. After the failure the window is written again.
 Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& lease,
                                                  const Committed& pointer,
                                                  std::span<const ManifestObject> first_uploads);
 
-// Maintenance may have deleted window `k` under `path`. Returns the key that shows it, or an empty one. Call
-// it after looking for the window, because the marker is written before anything is deleted.
+// Checks whether maintenance may have deleted window number `k` or a later one, by reading the marker object
+// that it writes before deleting. Returns the marker's key if so, and otherwise an empty string. Call it
+// after looking for the window, so that a deletion in between is not missed.
 Task<tl::expected<std::string, RunStop>> find_later_marker(QueueContext& context, Lease& lease,
                                                            const LakePath& path, std::uint64_t k);
 

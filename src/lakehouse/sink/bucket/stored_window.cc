@@ -20,15 +20,16 @@ constexpr std::uint64_t kStoredObjectBytesMax = 16ULL << 30;
 // Objects are decoded on threads that all tenants share, so the total size of an object's records is limited
 // as well as its memory. For a tenant the limit is four times QUEEN_S3_MEMORY_MB, which no window reaches.
 constexpr std::uint64_t kDecodedPerMemoryByte = 16;
-// The JSON that was decoded from binary values may be many times the size of its window, so only one byte in
-// this many counts towards the limit.
+// The JSON that the sink decoded from binary values may be many times the size of the original records. So
+// only one byte of it in this many counts towards the size limit for reading an object back.
 constexpr std::uint64_t kJsonPerDecodedByte = 32;
 
 std::uint64_t range_bytes(std::string_view partition) {
   return sizeof(OffsetRange) + partition.size();
 }
 
-// Describes a data object, in steps that are short enough for a builder.
+// Reads a downloaded data object to find its offsets, times and statistics. It works in short steps, so that
+// it does not monopolise a shared encoding thread.
 class ObjectDecoder {
  public:
   // Borrows `key`, `body` and `counts`.
@@ -36,7 +37,8 @@ class ObjectDecoder {
                 std::uint64_t memory_bytes_max)
       : key_(key), body_(body), counts_(counts), layout_(layout), memory_bytes_max_(memory_bytes_max) {}
 
-  // Returns nullopt if it needs another step.
+  // Decodes about `bytes_max` more bytes of records. Returns the object's description, or nullopt if records
+  // remain.
   Result<std::optional<StoredObject>> step(std::uint64_t bytes_max) {
     if (!reader_) {
       auto opened = lake::open_object(key_, body_, memory_bytes_max_);
@@ -110,7 +112,8 @@ Task<tl::expected<T, RunStop>> read_document(QueueContext& context, Lease& lease
 }  // namespace
 
 std::uint64_t decoding_bytes_max(const SinkContext& sink) {
-  constexpr std::uint64_t kBytesMin = 16 * kMiB;  // so that ordinary objects stay readable
+  // So that ordinary objects stay readable with a small budget.
+  constexpr std::uint64_t kBytesMin = 16 * kMiB;
   return std::max(kBytesMin, download_bytes_max(sink.unit, sink.node));
 }
 

@@ -17,38 +17,41 @@ namespace queen::sink {
 
 inline constexpr std::uint64_t kManifestBytesMax = 1ULL << 30;
 
-// The memory for decoding one object or document. It is limited only if a tenant controls the bucket.
+// Returns how many bytes of memory may be used to decode one object or document from the bucket. There is a
+// limit only if a tenant controls the bucket.
 std::uint64_t decoding_bytes_max(const SinkContext& sink);
 // The memory that `ranges` take.
 std::uint64_t memory_bytes_of(const OffsetRanges& ranges);
 
-// A data object in the bucket.
+// What was learnt about a data object by reading it back from the bucket.
 struct StoredObject {
   ManifestObject entry;
   OffsetRanges offsets;
-  std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
-  std::uint64_t undecoded = 0;                 // binary values without JSON
-  bool message_columns = false;                // a record has a value in a message column
+  std::optional<std::int64_t> min_ts, max_ts;  // range of the records' timestamps, µs; unset without records
+  std::uint64_t undecoded = 0;                 // number of binary values that have no decoded JSON
+  // Whether a record needs the optional Parquet columns for a message's key, headers and binary value.
+  bool message_columns = false;
 };
 
-// Returns whether a row counts towards the offsets, records and times of a StoredObject. It is called once
-// for each row, on a builder thread.
+// Returns whether a row of a data object is included in the offsets, record count and times that
+// read_object() reports. It is called once for each row, on an encoding thread.
 using RowFilter = std::function<bool(const lake::ReadRecord&)>;
 
-// Downloads and decodes one object, manifest or part of an inventory. Retries transient errors. Fails if it
-// is absent or damaged.
+// These four functions download and decode a data object, a part of the inventory (the list of a queue's live
+// files) or a window's manifest. They retry transient errors, and fail if the object is absent or damaged.
 Task<tl::expected<StoredObject, RunStop>> read_object(QueueContext& context, Lease& lease, std::string key,
                                                       Layout layout, RowFilter counts = nullptr);
 
 Task<tl::expected<Inventory, RunStop>> read_inventory(QueueContext& context, Lease& lease, std::string key);
 Task<tl::expected<FilePage, RunStop>> read_file_page(QueueContext& context, Lease& lease, std::string key);
 Task<tl::expected<Manifest, RunStop>> read_manifest(QueueContext& context, Lease& lease, std::string key);
-// Returns nullopt if the key is absent. Fails if parsing the text would exceed decoding_bytes_max().
+// Downloads a manifest or another JSON document from the bucket. Returns nullopt if the key is absent. Fails
+// if parsing the text would need more memory than decoding_bytes_max().
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_manifest_text(QueueContext& context, Lease& lease,
                                                                     std::string key);
 
-// Returns the key of the first of `objects` that is absent or has another size, or an empty one. Sends a HEAD
-// for each.
+// Sends a HEAD for each of `objects`. Returns the key of the first that is absent from the bucket or has
+// another size, or an empty string if all are there.
 Task<tl::expected<std::string, RunStop>> find_missing_object(QueueContext& context, Lease& lease,
                                                              std::span<const ManifestObject> objects,
                                                              Interruptible at_once = Interruptible::no);

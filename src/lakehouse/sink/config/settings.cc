@@ -60,7 +60,7 @@ std::pair<std::string_view, std::optional<std::string_view>> split_port(std::str
 
 void parse_endpoint(Reader& in, const Setting& setting, std::string_view path_remedy, std::string& endpoint) {
   std::string_view authority = setting.value;
-  if (authority.find('@') != authority.npos)  // not quoted, because it may contain a password
+  if (authority.find('@') != authority.npos)  // the error omits the URL, which may contain a password
     return in.fail("{} contains @: write the host without a user name or password", in.label(setting.name));
   const std::string scheme = lower_ascii(authority.substr(0, authority.find("://") + 3));
   if (scheme != "http://" && scheme != "https://")
@@ -76,7 +76,7 @@ void parse_endpoint(Reader& in, const Setting& setting, std::string_view path_re
   endpoint = scheme + std::string(authority);
 }
 
-// Declares a text that is required, unless `member` already has a default.
+// Reads the text setting `name` into `member`. The setting is required unless `member` already has a default.
 const Setting& read_required(Reader& in, std::string& member, const char* name, const char* help) {
   Setting& setting = in.text(name, help, member);
   if (member.empty()) in.require(setting);
@@ -121,7 +121,8 @@ void read_prefix(Reader& in, UnitSettings& unit) {
   const std::string_view prefix = without_outer_slashes(setting.value);
   if (prefix.empty()) in.reject(setting, "is empty: name at least one path segment");
 
-  // The rest of a key has up to 473 of S3's 1,024 bytes. Stores that map keys to files limit each segment.
+  // S3 allows keys of 1,024 bytes, and the sink adds up to 473 to the prefix. Stores that map keys to files
+  // also limit each segment between slashes.
   constexpr std::size_t kPrefixBytesMax = 512, kSegmentBytesMax = 255;
   if (prefix.size() > kPrefixBytesMax)
     in.fail("{} has {} bytes: use at most {}", label, prefix.size(), kPrefixBytesMax);
@@ -168,7 +169,7 @@ void parse_lake_url(Reader& in, const Setting& setting, UnitSettings& unit) {
   const bool is_s3 = lower_ascii(setting.value).starts_with(kLakeScheme);
   const std::string path = is_s3 ? setting.value.substr(kLakeScheme.size()) : "";
   const std::string bucket = path.substr(0, path.find('/'));
-  // The value is not quoted, because such a URL may contain a password.
+  // The error message omits the URL, because it may contain a password.
   if (bucket.empty() || !is_alphanumeric_or(bucket, ".-_") || path.find_first_of("@?") != path.npos)
     return in.fail(
         "--lake (QUEEN_LAKE_DIR) must be a directory or s3://BUCKET/PREFIX. For a store other than AWS, "
@@ -179,8 +180,9 @@ void parse_lake_url(Reader& in, const Setting& setting, UnitSettings& unit) {
   if (!prefix.empty()) unit.prefix = prefix;
 }
 
-// Completes the defaults for a bucket as the AWS tools would. A QUEEN_S3_* setting that is given replaces the
-// value that those tools find, so that the defaults which are derived from it agree with it.
+// Fills in the bucket's region, credentials and endpoint from the AWS environment variables and profile, as
+// the AWS tools would. A QUEEN_S3_* setting that is given takes precedence here too, so that the defaults
+// derived from it agree with it.
 void add_aws_defaults(Reader& in, UnitSettings& unit) {
   const s3::AwsDefaults aws = s3::aws_defaults();
   unit.region = in.other("QUEEN_S3_REGION");
@@ -206,7 +208,8 @@ void add_aws_defaults(Reader& in, UnitSettings& unit) {
         "AWS_ENDPOINT_URL for a store other than AWS",
         unit.bucket);
   unit.endpoint = s3::aws_endpoint(unit.region);
-  unit.path_style = unit.bucket.find('.') != std::string::npos;  // AWS's certificate fails for a dotted name
+  // AWS's wildcard TLS certificate does not match a host name made from a bucket name with a dot.
+  unit.path_style = unit.bucket.find('.') != std::string::npos;
 }
 
 // Returns the defaults that QUEEN_LAKE_DIR sets for the default tenant's sink. They never apply to the
@@ -228,7 +231,7 @@ UnitSettings read_lake_defaults(Reader& in) {
   if (is_lake_url(setting)) {
     parse_lake_url(in, setting, unit);
     add_aws_defaults(in, unit);
-    unit.max_window_us = kMinuteUs;  // a bucket charges for each request
+    unit.max_window_us = kMinuteUs;  // longer than for a directory, because S3 charges for each request
   } else {
     unit.bucket = resolve_lake_directory(in, setting);
     unit.max_window_us = 5 * kSecondUs;
@@ -252,8 +255,8 @@ void check_lake_url(Reader& in, const UnitSettings& of_url, const UnitSettings& 
   if (url_has_prefix && unit.prefix != of_url.prefix) contradict(in["QUEEN_S3_PREFIX"]);
 }
 
-// Reads the settings of `kRead` if the lake is in a bucket. If it is in a directory, giving any of them is an
-// error.
+// Calls `kRead` to read settings that apply only to an S3 bucket. If the lake is in a local directory
+// instead, giving any of them is an error.
 template <void (*kRead)(Reader&, UnitSettings&)>
 void unless_directory(Reader& in, UnitSettings& unit) {
   UnitSettings unused;
@@ -295,7 +298,8 @@ void read_sse(Reader& in, UnitSettings& unit) {
             unit.sse == aes256 ? "AES256" : "off");
 }
 
-// Validates both codecs, so that a bad value is reported before a later change of format exposes it.
+// Reads the file format, compression and layout of data objects. The codecs of JSONL and Parquet are both
+// validated, so that a bad value is reported before a later change of format exposes it.
 void read_format(Reader& in, UnitSettings& unit) {
   using enum lake::Codec;
   using enum lake::Format;
@@ -349,8 +353,8 @@ void read_table(Reader& in, UnitSettings& unit) {
   if (unit.table == TableFormat::none) return;
   if (unit.kind.format != lake::Format::parquet)
     in.reject(table, "requires Parquet: set {}=parquet", in.label("QUEEN_S3_FORMAT"));
-  // The prefix is part of every location in a table, where readers would take these characters for a query, a
-  // fragment or a pattern.
+  // The key prefix is part of every file URL in an Iceberg table, where readers would take these characters
+  // for a query, a fragment or a pattern.
   if (unit.prefix.find_first_of("?#*[") != std::string::npos)
     in.reject(table, "cannot be used with {}={}: choose a prefix without ? # * [",
               in.label("QUEEN_S3_PREFIX"), unit.prefix);
@@ -566,7 +570,8 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
   if (defaults.is_directory()) {
     out.node.discovery_interval_us = 250 * kMsUs;
     out.node.safe_guard_us = 0;
-    // On an idle node only the lease's refresh advances the log time, which a window needs in order to close.
+    // A window of records is closed only when the log's clock has passed its end. On an idle node only the
+    // refresh of the sink's lease advances that clock, so a short TTL makes windows close sooner.
     out.node.lease_ttl_us = 9 * kSecondUs;
   }
 

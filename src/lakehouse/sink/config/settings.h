@@ -44,32 +44,34 @@ constexpr std::string_view name_of(TableFormat table) {
 // The schema registry with which a sink decodes values. There is none if `url` is empty.
 struct RegistrySettings {
   std::string url, user, password, ca_pem;
-  std::vector<std::string> queues;  // empty means all
+  std::vector<std::string> queues;  // the queues whose values are decoded; empty means all
 };
 
 // The AWS Glue database in which a sink lists its tables. There is none if `database` is empty.
 struct GlueSettings {
   std::string database, endpoint;
-  std::int64_t wait_us = 21'600'000'000;  // the longest that a sweep waits for Glue
+  // How much longer the deletion of a table's old files waits if the table's entry in Glue still uses them.
+  std::int64_t wait_us = 21'600'000'000;
 };
 
 // Settings of one sink: source queues, destination and format.
 struct UnitSettings : s3::BucketSettings {
-  bool all_queues = false;          // `*`; then `queues` is empty
-  std::vector<std::string> queues;  // unique, in the order given; not empty unless `all_queues`
+  bool all_queues = false;  // the sink copies every queue (`*`); `queues` is then empty
+  // The queues to copy, without duplicates, in the order given. Empty only if `all_queues` is set.
+  std::vector<std::string> queues;
   std::string prefix = "queen";
-  lake::Kind kind;  // format and codec
+  lake::Kind kind;  // file format and compression of the data objects
   Layout layout = Layout::merged;
   Align align = Align::hour;
-  TableFormat table = TableFormat::none;  // `iceberg` only with Parquet
-  bool maintenance = false;               // only with `iceberg`
+  TableFormat table = TableFormat::none;  // `iceberg` requires the file format Parquet
+  bool maintenance = false;  // whether the sink merges, expires and deletes files; requires Iceberg
   int snapshot_days = 1;
-  GlueSettings glue;  // only with `iceberg`
+  GlueSettings glue;  // may be set only if the sink keeps Iceberg tables
   StartFrom start = StartFrom::latest;
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
   std::string sink = "default";
-  RegistrySettings registry;  // only with Parquet
+  RegistrySettings registry;  // may be set only if the file format is Parquet
 
   bool mirrors(const std::string& queue) const { return all_queues || std::ranges::count(queues, queue) > 0; }
   bool decodes(const std::string& queue) const {
@@ -80,7 +82,7 @@ struct UnitSettings : s3::BucketSettings {
 
 // Settings shared by all sinks of a node.
 struct NodeSettings {
-  int threads = 1;  // object encoding threads
+  int threads = 1;  // number of threads that encode data objects
   std::int64_t shutdown_grace_us = 30'000'000;
   std::uint64_t memory_bytes = 512ULL << 20;
   std::uint64_t read_cache_bytes = 256ULL << 20;
@@ -93,7 +95,7 @@ struct NodeSettings {
   std::uint64_t checkpoint_every = 20;
   std::int64_t maintenance_interval_us = 300'000'000;
   std::int64_t delete_grace_us = 3'600'000'000;
-  std::string instance;  // never blank
+  std::string instance;  // this node's name in the sink's lease rows; never blank
   CrashPoint crash_at = CrashPoint::never;
   Bounds bounds = {};
 };
@@ -111,14 +113,15 @@ struct SettingsContext {
   std::uint64_t memory_bytes = UINT64_MAX;  // the memory limit of the process
 };
 
-// The results of these functions are valid only if `in` has no error afterwards. `node` and `unit` hold the
-// defaults.
+// These functions read the sink's settings from `in`. Their results are valid only if `in` has no error
+// afterwards. The arguments `node` and `unit` supply the defaults.
 SinkSettings read_settings(config::Reader& in, const SettingsContext& context);
 NodeSettings read_node_settings(config::Reader& in, const SettingsContext& context, NodeSettings node = {});
-// `queues` replaces QUEEN_S3_QUEUES, and its names may contain commas.
+// Queue names that, if given, replace the setting QUEEN_S3_QUEUES. Unlike there, a name may contain commas.
 using QueueList = std::optional<std::vector<std::string>>;
 UnitSettings read_unit_settings(config::Reader& in, const QueueList& queues = {}, UnitSettings unit = {});
-// Reads only what a reader of the lake needs: the bucket, its credentials, the prefix, `align` and `sink`.
+// Reads only the settings that a reader of the lake needs: the bucket, its credentials, the key prefix, the
+// time alignment and the sink's name.
 UnitSettings read_lake_location(config::Reader& in);
 
 // Returns the host of UnitSettings::endpoint. An IPv6 address keeps its brackets.
@@ -133,7 +136,7 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
 // budget, so an untrusted endpoint could otherwise exhaust the node's memory.
 std::uint64_t download_bytes_max(const UnitSettings& unit, const NodeSettings& node);
 
-// How long maintenance keeps an unreferenced object, in µs.
+// How long the sink keeps an object in the bucket after nothing refers to it any more, in µs.
 std::int64_t delete_grace_us(const NodeSettings& node);
 
 // Returns the S3 client settings for `unit`.

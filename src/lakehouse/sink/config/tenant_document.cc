@@ -46,7 +46,8 @@ std::string_view kind_of(const element& value) {
   }
 }
 
-// Detects misspelled secret fields, which must not be stored in plaintext.
+// Returns whether a field of a sink's configuration is named like a secret. Such a field is refused, so that
+// a misspelled secret is never stored in plaintext.
 bool looks_secret(std::string_view field) {
   if (field == "accessKey" || field == "sseKmsKeyId") return false;
   const std::string name = lower_ascii(field);
@@ -65,7 +66,8 @@ std::string field_of(std::string_view variable) {
   return field;
 }
 
-// Converts fields into variables and checks their JSON types. config::Reader checks ranges and choices.
+// Converts the JSON fields of a tenant's sink configuration into the equivalent QUEEN_S3_* variables, and
+// checks their JSON types. config::Reader checks ranges and choices.
 class Document {
  public:
   Document() {
@@ -73,7 +75,7 @@ class Document {
     read_node_settings(node_, {});
   }
 
-  // Stores one field, or returns an error message if it is not allowed.
+  // Takes one field of the sink's JSON configuration. Returns an error message if it is not allowed.
   std::optional<std::string> add_field(std::string_view field, const element& value) {
     if (field == "secretKey")
       return "secretKey is not a field of the document: pass it as a separate field of the request";
@@ -130,7 +132,7 @@ class Document {
       if (value.is_bool()) return std::nullopt;
       wanted = "a boolean";
     }
-    if (looks_secret(setting.name))  // the value may be a credential
+    if (looks_secret(setting.name))  // the error omits the value, which may be a credential
       return fmt::format("{} is {}, which is not {}", field, kind_of(value), wanted);
     return fmt::format("{}={} is not {}", field, sink::quoted(variable), wanted);
   }
@@ -149,7 +151,7 @@ class Document {
     return std::nullopt;
   }
 
-  config::Reader unit_, node_;  // hold the declarations
+  config::Reader unit_, node_;  // used only to list the declared settings of a sink and of a node
   config::Variables variables_;
   QueueList queues_;
 };

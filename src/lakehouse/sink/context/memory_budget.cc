@@ -44,7 +44,8 @@ bool MemoryBudget::exceeded(const std::string& key) const {
   return used > limit_;
 }
 
-// Ties go to the first by name, so that exactly one queue of a tenant is the largest.
+// Returns whether this queue buffers the most bytes among its tenant's queues. Ties go to the first by name,
+// so that exactly one queue is the largest.
 bool MemoryBudget::is_largest(const std::string& key) const {
   const auto& queues = tenants_.at(tenant_of_budget_key(key)).queues;
   const auto largest = std::ranges::max_element(queues, {}, [](const auto& queue) { return queue.second; });

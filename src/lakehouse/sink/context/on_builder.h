@@ -9,7 +9,8 @@
 
 namespace queen::sink {
 
-// Runs `work`, which returns a Result, on a builder thread. An exception becomes the error `unavailable`.
+// Runs `work`, which returns a Result, on one of the threads that encode objects, and then resumes on the
+// sink's executor. An exception becomes the error `unavailable`.
 template <class Work>
 Task<std::invoke_result_t<Work>> on_builder(SinkContext& sink, Work work) {
   co_await sink.builder_turn();

@@ -27,13 +27,15 @@
 
 namespace queen::sink {
 
-// Shared slots for encoding and uploading windows. Their objects are not charged to the memory budget.
+// How many windows (batches of records) the sinks of a node may encode and upload at once. The encoded
+// objects are not charged to the memory budget.
 inline constexpr int kNodeWindowSlots = 4;
-// The per-sink limit leaves a slot for other tenants when one bucket is unresponsive.
+// How many of the node's upload slots one sink may hold. One is left for other tenants, in case this sink's
+// bucket is unresponsive.
 inline constexpr int kSinkWindowSlots = kNodeWindowSlots - 1;
 inline constexpr std::int64_t kLogIntervalUs = 5 * kSecondUs;
 
-// Shared by all sinks of a node.
+// The memory budget, concurrency limits and metrics that all sinks of a node share.
 struct SinkNode {
   SinkNode(Executor& executor, const NodeSettings& settings, Pacer* of_node = nullptr)
       : memory(settings.memory_bytes),
@@ -44,112 +46,133 @@ struct SinkNode {
   MemoryBudget memory;
   Pacer own_pacer;
   Pacer& pacer;
-  Job* job = nullptr;  // see SinkParts
+  Job* job = nullptr;  // the entry for table maintenance in the node's list of jobs; may be null
   ClaimOrder claims;
   AsyncSemaphore windows;
-  AsyncSemaphore reads;  // limits in-flight fetches, which are not charged to `memory`
+  AsyncSemaphore reads;  // limits concurrent reads of the log, which the memory budget omits
   MetricRegistry metrics;
   std::map<Executor*, FairPool> builder_turns;
 };
 
-// Permission to hold an object in memory outside the budget.
+// Permission to hold one encoded data object in memory without charging it to the memory budget.
 struct WindowSlot {
   AsyncSemaphore::Permit sink, node;
-  bool reserved = false;  // the node had no free slot
+  bool reserved = false;  // uses the sink's own spare slot, because all of the node's were taken
 };
 
 using RecoveryPermit = std::optional<AsyncSemaphore::Permit>;
 
-// Shared by all queues of a sink.
+// The settings, clients and limits that all queues of one tenant's sink share.
 struct SinkContext {
   const UnitSettings& unit;
   const NodeSettings& node;
   std::string tenant;
   std::string version;
   Executor& executor;
-  std::vector<Executor*> builders;  // object encoders; at least one
+  std::vector<Executor*> builders;  // threads that encode data objects; at least one
   Random& random;
   Logger log;
   BrokerCalls& calls;
   StoreCalls& store;
-  s3::HttpClient* glue = nullptr;  // null without a Glue database
+  s3::HttpClient* glue = nullptr;  // client for AWS Glue; null if no Glue database is configured
   SinkNode& shared;
   StatusBoard& board;
-  std::function<void(CrashPoint)> crash;  // aborts the process, but may return in tests
-  ClaimOrder claims;                      // covers this sink only
+  // Called at the QUEEN_S3_CRASH_AT point. Aborts the process, but may return in tests.
+  std::function<void(CrashPoint)> crash;
+  ClaimOrder claims;  // counts the queues of this sink that this node holds or is claiming
   Rebalancer rebalancer;
-  std::size_t nodes = 1;   // nodes that run this sink
-  std::size_t queues = 0;  // excludes queues known not to exist
+  std::size_t nodes = 1;   // number of nodes that run this sink
+  std::size_t queues = 0;  // number of queues that the sink copies, without those known not to exist
   LogRateLimiter limit;
   std::size_t next_builder = 0;
   std::uint64_t unknown_losses_written = 0;
-  bool yielding = false;                               // this node must hold no lease; see BucketMonitor
-  AsyncSemaphore windows{executor, kSinkWindowSlots};  // acquired before the node's slot
-  // A slot of this sink's own, used when the node has no free slot, so that a sink never waits for another
-  // tenant's bucket.
+  // This node cannot reach the bucket and another can, so it must give up its queues; see BucketMonitor.
+  bool yielding = false;
+  // Limits this sink's concurrent uploads. Acquire it before one of the node's upload slots.
+  AsyncSemaphore windows{executor, kSinkWindowSlots};
+  // An upload slot of this sink's own, used when the node has no free slot, so that a sink never waits for
+  // another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};
-  AsyncSemaphore glue_attempts{executor, 4};  // as many as the client runs at once
-  // Held while a queue has the files of windows in memory to add them to its table.
+  // Limits concurrent updates of AWS Glue to the number that its HTTP client runs at once.
+  AsyncSemaphore glue_attempts{executor, 4};
+  // Limits how many queues at once hold lists of files in memory to add earlier windows to their Iceberg
+  // tables.
   AsyncSemaphore adoptions{executor, 4};
-  AsyncSemaphore maintenance{executor, 1};  // held during a pass of a queue's maintenance
-  AsyncSemaphore recoveries{executor, 1};   // see acquire_recovery_permit()
-  std::uint64_t checkpoint_bytes = 0;       // the sum of QueueContext::checkpoint_bytes
+  AsyncSemaphore maintenance{executor, 1};  // lets only one queue at a time maintain its table
+  // Lets only one queue at a time hold recovery data from a tenant's bucket; see acquire_recovery_permit().
+  AsyncSemaphore recoveries{executor, 1};
+  std::uint64_t checkpoint_bytes = 0;  // memory for offsets loaded from checkpoints, summed over the queues
   std::int64_t started_at_us = executor.clock().wall_us();
-  // Shared with the sink's TenantLake. It has a registry client if `unit` names a registry.
+  // The tenant's Avro, Protobuf and JSON schemas, shared with the readers of its lake. It has a registry
+  // client if the sink's settings name a schema registry.
   std::shared_ptr<TenantSchemas> schemas = std::make_shared<TenantSchemas>(executor.clock());
-  AsyncSemaphore schema_writes{executor, 1};                      // concurrent ones would only conflict
-  std::map<schema::SchemaId, std::string> unusable_schemas = {};  // with the reason
-  std::int64_t unusable_schemas_until_us = 0;                     // monotonic
+  // Lets one task at a time store a schema in the KV store, because concurrent writes would only conflict.
+  AsyncSemaphore schema_writes{executor, 1};
+  // Schema ids that are not fetched from the registry again for now, each with the reason why it is unusable.
+  std::map<schema::SchemaId, std::string> unusable_schemas = {};
+  std::int64_t unusable_schemas_until_us = 0;  // monotonic time at which `unusable_schemas` is cleared
 
-  // Runs `work`, whose time grows with the number of `partitions`. If they are many it runs on a builder
+  // Runs `work`, whose time grows with the number of `partitions`. If they are many it runs on an encoding
   // thread, because the sink's executor also refreshes every lease and must not be held up.
   Task<void> run_for_partitions(std::size_t partitions, std::function<void()> work);
   Task<WindowSlot> acquire_window_slot();
-  // A queue holds this permit while it keeps manifests or offsets that it read from a tenant's bucket, so
-  // that the tenant cannot multiply their memory by the number of its queues. The operator's bucket needs
-  // none, and gets an empty one. Acquire it before a window slot, and do not wait for the memory budget while
-  // holding it.
+  // Acquires the sink's single permit for keeping manifests or offsets from a tenant's bucket in memory. It
+  // keeps a tenant from multiplying that memory by the number of its queues. The operator's own bucket needs
+  // no permit, and gets an empty one. Acquire it before an upload slot, and do not wait for the memory budget
+  // while holding it.
   Task<RecoveryPermit> acquire_recovery_permit();
-  // Shows a report that was just written to the KV row `key`, without waiting for the next poll.
+  // Shows a report of possibly lost records, just written to the KV row `key`, in the sink's status at once,
+  // without waiting for the next poll of those rows.
   void unknown_loss_stored(const std::string& key, const UnknownLoss& loss) {
     board.add_unknown_loss(key, loss);
     ++unknown_losses_written;
   }
   std::size_t share() const { return fair_share(queues, nodes); }
-  // co_await builder_turn() continues on a builder, which tenants share by the time that they use.
+  // co_await builder_turn() continues on one of the encoding threads, whose time is shared fairly among
+  // tenants.
   auto builder_turn() {
     Executor* const builder = builders[next_builder++ % builders.size()];
     return shared.builder_turns.try_emplace(builder, *builder).first->second.turn(tenant);
   }
 };
 
-// Why a run of a queue ended.
+// Why the sink stopped working on a queue whose lease this node held.
 struct RunStop {
   QueueState state = QueueState::failed;
   std::string why;
-  bool continuable = false;  // the bucket is ahead or behind, which `queenctl lake continue` resolves
-  bool idle = false;         // the queue is missing, and its lake needs no work now
-  std::optional<std::vector<schema::SchemaId>> awaited_schemas = {};  // see choose_decoder()
+  // The bucket has more or fewer windows than the broker committed, which `queenctl lake continue` resolves.
+  bool continuable = false;
+  bool idle = false;  // the queue does not exist, and its files in the bucket need no work now
+  // Set if the queue must wait for the schema registry, with the ids to wait for; see choose_decoder().
+  std::optional<std::vector<schema::SchemaId>> awaited_schemas = {};
 };
 
-// Where the maintenance of a queue has got to on this node. Losing it only repeats reads.
+// When a queue's table is next maintained on this node, and where that work resumes. It is kept only in
+// memory; losing it only repeats reads.
 struct MaintenanceSchedule {
-  std::int64_t pass_at_us = 0, poll_at_us = 0;  // monotonic
-  // The KV version of the table policy, and whether the lake had reached the time of that version.
+  // Monotonic times of the next periodic maintenance, and of the next check for an operator's request.
+  std::int64_t pass_at_us = 0, poll_at_us = 0;
+  // The KV version of the table policy (the operator's retention and requests) when it was last read, and
+  // whether the lake then had all records up to the time of that version.
   std::pair<std::uint64_t, bool> policy = {};
-  std::int64_t merged_before = 0;  // log time
-  // A hash of the columns and options with which `merged_before` was reached.
+  std::int64_t merged_before = 0;  // log time before which the table's files need no more merging
+  // A hash of the table's columns and options. If it changes, old files are considered for merging again.
   std::uint32_t columns_hash = 0;
   std::uint64_t files_checked = 0;
-  std::optional<std::int64_t> schema_refused_since_us = {};  // see look_up_schemas()
+  // Monotonic time since which the schema registry has failed for some schema ids while answering for others.
+  std::optional<std::int64_t> schema_refused_since_us = {};
   std::size_t next_job = 0;
-  std::uint64_t idle_k = 0;          // MaintenanceState::idle_k, if the last pass found it valid
-  std::uint64_t glue_marked_k = 0;   // the mark that Glue has reached
-  std::int64_t glue_reached_at = 0;  // log time
-  enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;  // for an erasure
+  // The last committed window's number if the queue is deleted and its table needs no work yet; otherwise 0.
+  std::uint64_t idle_k = 0;
+  // The number of the snapshot that is marked for the deletion of old files, once Glue names it or a later
+  // one; otherwise 0.
+  std::uint64_t glue_marked_k = 0;
+  std::int64_t glue_reached_at = 0;  // log time at which `glue_marked_k` last changed
+  // Whether the list of live files must be rebuilt from the Iceberg table before an erasure can scan it.
+  enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;
 };
 
-// One queue of a sink.
+// The state that a sink keeps for one queue on this node.
 struct QueueContext {
   QueueContext(SinkContext& parent, std::string name)
       : sink(parent),
@@ -162,30 +185,41 @@ struct QueueContext {
   SinkContext& sink;
   std::string queue;
   LakePath path;
-  LakePath redo_path = path;  // differs if the intent being redone has another prefix
-  Logger log;                 // adds the queue name to every line
+  // Where an interrupted upload is repeated. It differs from `path` if the key prefix has changed since.
+  LakePath redo_path = path;
+  Logger log;  // adds the queue name to every line
   std::string memory_key;
   Interrupt interrupt;
   QueueRow row;
-  bool alignment_checked = false;       // warn_if_alignment_changed() has run
-  ClaimOrder::Ticket sink_ticket;       // held from the start of a claim until release
-  bool absent = false;                  // the queue does not exist and counts towards no share
-  std::uint64_t absent_manifest_k = 0;  // the manifest that the last run checked for and did not find
-  std::uint64_t skipped_before = 0;     // records skipped in deleted queues of this name
-  std::uint64_t checkpoint_bytes = 0;   // restored positions whose partitions have not been discovered
-  std::uint64_t parts_from_k = 0;       // of the checkpoint that this run last read or wrote
-  std::string hinted_table;             // the metadata file that this task last wrote a version hint for
-  std::uint64_t glue_k = 0;             // as far as this task knows, Glue names no older snapshot
-  bool maintenance_wanted = false;      // makes the next pass of maintenance start now
+  bool alignment_checked = false;  // the check for a change of QUEEN_S3_ALIGN has been made
+  // Counts the queue towards this node's share of the sink's queues, from the claim of its lease until the
+  // release.
+  ClaimOrder::Ticket sink_ticket;
+  bool absent = false;  // the queue does not exist, so it is ignored when queues are shared among nodes
+  // The number of the window that the last recovery confirmed to be absent from the bucket.
+  std::uint64_t absent_manifest_k = 0;
+  // Records that were skipped as older than the sink's start, in earlier, deleted queues of this name.
+  std::uint64_t skipped_before = 0;
+  // Memory for offsets that were loaded from a checkpoint, of partitions that have not yet been seen in the
+  // log.
+  std::uint64_t checkpoint_bytes = 0;
+  // The lowest window number among the part objects that the current checkpoint uses. Older parts may be
+  // deleted.
+  std::uint64_t parts_from_k = 0;
+  std::string hinted_table;  // the Iceberg metadata file that was last written into version-hint.text
+  std::uint64_t glue_k = 0;  // the oldest Iceberg snapshot id that the table's entry in Glue may still name
+  bool maintenance_wanted = false;  // makes the next maintenance of the table start at once
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
-  std::optional<std::int64_t> schema_refused_since_us;  // see look_up_schemas()
-  // Null in the context of a queue's task. Maintenance has a context of its own, with its own interrupt but
-  // no status, and there it points to that of the task.
+  // Monotonic time since which the schema registry has failed for some schema ids while answering for others.
+  std::optional<std::int64_t> schema_refused_since_us;
+  // Null in the context of the task that copies the queue's records. Table maintenance has a second context,
+  // with its own interrupt but no status; there this points to the context of the copying task.
   QueueContext* mirroring = nullptr;
-  std::uint64_t job_bytes = 0;  // memory that a maintenance job last reported; it ends by reporting 0
+  // Memory that table maintenance last charged to the budget. A job ends by charging 0.
+  std::uint64_t job_bytes = 0;
 
   std::int64_t now_us() const { return sink.executor.clock().mono_us(); }
-  // Makes `row` visible to status requests.
+  // Makes the queue's status, `row`, visible to status requests.
   void publish() { sink.board.set_queue(queue, mirroring != nullptr ? mirroring->row : row); }
   void set_state(QueueState state) {
     row.state = state;

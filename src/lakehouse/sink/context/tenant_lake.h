@@ -14,12 +14,13 @@
 
 namespace queen::sink {
 
-// Exists as long as the sink's settings stay the same, whether or not the sink runs. Thread-safe. A callback
-// of store() must not own it, because a client cannot be destroyed from its own callback.
+// Gives readers access to a tenant's lake. It exists as long as the sink's settings stay the same, whether or
+// not the sink runs. Thread-safe. A callback of the S3 client that store() returns must not own this object,
+// because a client cannot be destroyed from its own callback.
 class TenantLake {
  public:
   using MakeStore = std::function<std::unique_ptr<s3::ObjectStore>(s3::ClientSettings)>;
-  // Readers may not load a larger object.
+  // The size of the largest object that a reader of the lake may download whole.
   static constexpr std::uint64_t kObjectBytesMax = 8 * kMiB;
 
   TenantLake(std::string tenant, UnitSettings settings, const NodeSettings& node, MakeStore make_store,
@@ -29,13 +30,14 @@ class TenantLake {
   const UnitSettings& settings() const { return settings_; }
   const Bounds& bounds() const { return bounds_; }
   LakePath path(std::string queue) const { return {settings_.prefix, tenant_, std::move(queue)}; }
-  // The memory for downloading and parsing one object. The requests in flight share the sink's download
-  // limit.
+  // How many bytes of memory a reader may use to download and parse one object. It is the sink's download
+  // limit divided among the requests in flight.
   std::uint64_t read_bytes_max() const { return read_bytes_max_; }
-  // A client for readers, created on first use. It is not the sink's, so a reader neither waits for uploads
-  // nor affects the sink's status, and it retries for a shorter time.
+  // Returns the S3 client for readers of the lake, created on first use. It is separate from the sink's
+  // client, so a reader neither waits for uploads nor affects the sink's status, and it retries for a shorter
+  // time.
   s3::ObjectStore& store();
-  // Requires a registry in the settings.
+  // Returns the schemas for decoding the tenant's values. The sink's settings must name a schema registry.
   TenantSchemas& schemas() const { return *schemas_; }
 
  private:
@@ -45,7 +47,7 @@ class TenantLake {
   s3::ClientSettings client_;
   const std::uint64_t read_bytes_max_;
   const MakeStore make_store_;
-  const std::shared_ptr<TenantSchemas> schemas_;  // shared with the sink
+  const std::shared_ptr<TenantSchemas> schemas_;  // the sink that writes the lake uses the same object
   std::once_flag created_;
   std::unique_ptr<s3::ObjectStore> store_;
 };

@@ -23,36 +23,38 @@ class StateReads;
 namespace queen::sink {
 
 struct StoredSchema {
-  std::uint32_t row = 0;                           // from 1, in the order in which they were stored
-  std::shared_ptr<const schema::Decoder> decoder;  // null if the row is damaged
+  std::uint32_t row = 0;  // sequence number of the schema's KV row: from 1, in the order of storing
+  std::shared_ptr<const schema::Decoder> decoder;  // null if the schema's KV row is damaged
 };
 using StoredSchemas = std::map<schema::SchemaId, StoredSchema>;
 
-// `source` is a TenantSchemas::source().
+// The KV key prefix of the schemas from one registry. `source` is the hash of the registry's URL.
 std::string schema_prefix(std::string_view source);
 std::string schema_key(std::string_view source, schema::SchemaId id);
 std::string encode_schema_row(std::uint32_t row, const schema::Document& document);
 
-// Thread-safe.
+// Caches the compiled schemas with which one tenant's binary values are decoded. Thread-safe.
 class TenantSchemas {
  public:
-  // `registry` is the client of `url`. A sink without one still needs stored rows for a redo.
+  // `registry` is the client of the schema registry at `url`. It may be null: a sink without a registry still
+  // needs the stored schemas to repeat an interrupted upload.
   explicit TenantSchemas(Clock& clock, std::string_view url = {},
                          std::unique_ptr<schema::Registry> registry = nullptr);
 
-  // Returns a decoder for showing values, or null. It reads this node's store and may compile, so call it off
-  // the event loops and without a view of the store. It never waits for the registry: if no window has stored
-  // `id`, it starts a lookup, at most 16 in 10 s, and a later call has the result.
+  // Returns the decoder of schema `id`, for showing values to users, or null. It reads this node's store and
+  // may compile, so call it off the event loops and without a view of the store. It never waits for the
+  // schema registry: if the sink has not stored `id`, it starts a lookup, at most 16 in 10 s, and a later
+  // call has the result.
   std::shared_ptr<const schema::Decoder> find(const query::StateReads& state, std::string_view tenant,
                                               schema::SchemaId id);
 
-  // Identifies the registry by a hash of its URL. Stored schemas are kept by source, because each registry
-  // has its own ids.
+  // Returns a hash of the schema registry's URL. Schemas are stored under it, because each registry has its
+  // own ids.
   const std::string& source() const { return source_; }
   schema::Registry& registry() { return *registry_; }
-  // The rows that add() has been given.
+  // Returns the schemas that add() has compiled for the registry whose URL has the hash `source`.
   StoredSchemas compiled(const std::string& source) const;
-  // Compiles the value of a row, which may take milliseconds.
+  // Compiles and caches schema `id` from the value of its KV row. That may take milliseconds.
   StoredSchema add(const std::string& source, schema::SchemaId id, std::string_view row);
 
  private:
@@ -61,13 +63,17 @@ class TenantSchemas {
   Clock& clock_;
   const std::string source_;
   mutable Mutex mutex_;
-  std::map<std::string, StoredSchemas> compiled_ GUARDED_BY(mutex_);  // by source
+  // Compiled schemas, keyed by the hash of their registry's URL.
+  std::map<std::string, StoredSchemas> compiled_ GUARDED_BY(mutex_);
   std::map<schema::SchemaId, std::shared_ptr<const schema::Decoder>> previews_ GUARDED_BY(mutex_);
   std::size_t preview_bytes_ GUARDED_BY(mutex_) = 0;
-  std::set<schema::SchemaId> asked_ GUARDED_BY(mutex_);  // for previews, in this period
+  // Schema ids that find() has requested from the registry in the current 10 s period of its rate limit.
+  std::set<schema::SchemaId> asked_ GUARDED_BY(mutex_);
   std::size_t unanswered_ GUARDED_BY(mutex_) = 0;
-  std::int64_t period_end_us_ GUARDED_BY(mutex_) = 0;  // monotonic
-  const std::unique_ptr<schema::Registry> registry_;   // last, because its callbacks use the other members
+  // Monotonic time at which the current period of the rate limit on registry lookups ends.
+  std::int64_t period_end_us_ GUARDED_BY(mutex_) = 0;
+  // Declared last, and so destroyed first, because its callbacks use the other members.
+  const std::unique_ptr<schema::Registry> registry_;
 };
 
 }  // namespace queen::sink

@@ -14,7 +14,9 @@ void SchemaIdCounts::add(schema::SchemaId id) {
 }
 
 std::string_view ValueDecoder::decode(const lake::Record& record, std::uint64_t object_bytes) {
-  constexpr std::uint64_t kCreditPerByte = 64;  // in Avro, one byte can stand for a long name and `null`
+  // Bytes of decoded JSON allowed per byte of a record. In Avro, one byte can stand for a long name and
+  // `null`.
+  constexpr std::uint64_t kCreditPerByte = 64;
   constexpr std::uint64_t kFieldCreditMax = 32 << 10;
   wasted_bytes_ = 0;
   const std::uint64_t weight =
@@ -31,8 +33,9 @@ std::string_view ValueDecoder::decode(const lake::Record& record, std::uint64_t 
   json_.clear();
   if (found != schemas_.end() && found->second.decoder) {
     credit_ += std::min<std::uint64_t>(found->second.decoder->field_bytes(), kFieldCreditMax);
-    // The credit does not bound the object, because it assumes that JSON compresses well. If an unusual
-    // schema has made the object too large anyway, a value may use only a small multiple of its own weight.
+    // The allowance of decoded JSON (`credit_`) does not bound the Parquet object's size, because it assumes
+    // that JSON compresses well. If an unusual schema has made the object too large anyway, a value's JSON
+    // may be only a small multiple of its record's size.
     const bool swollen = object_bytes > kDecodedObjectGrowth * weight_ + json_bytes_max_;
     const auto bytes_max =
         std::min<std::uint64_t>({json_bytes_max_, swollen ? (kDecodedObjectGrowth - 1) * weight : credit_,

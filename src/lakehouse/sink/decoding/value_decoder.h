@@ -11,22 +11,25 @@
 
 namespace queen::sink {
 
-// The number of values that have each schema id.
+// For each schema id, the number of binary values that refer to it.
 struct SchemaIdCounts : std::map<schema::SchemaId, std::uint64_t> {
-  // Only the lowest 2^18 ids are kept. Registries assign ids upwards, so those are the likeliest to be real.
+  // Counts one value with schema `id`. Only the lowest 2^18 ids are kept: registries assign ids upwards, so
+  // those are the likeliest to be real.
   void add(schema::SchemaId id);
 };
 
-// Decoding keeps an object below about this many times the weight of its records.
+// Adding the decoded JSON of binary values keeps a data object below about this many times the size of its
+// records.
 inline constexpr std::uint64_t kDecodedObjectGrowth = 3;
 
 class ValueDecoder {
  public:
-  // The credit of a rewrite. It works in steps and splits its output, so it needs no limit, and leaves no
-  // value undecoded for lack of credit.
+  // The allowance of decoded JSON bytes when existing files are rewritten. A rewrite works in steps and
+  // splits its output, so it needs no limit.
   static constexpr std::uint64_t kUnlimitedCredit = INT64_MAX;
 
-  // `json_bytes_max` limits one value, and is the default of the credit to begin with.
+  // `json_bytes_max` limits the decoded JSON of one value. `credit` is the initial allowance of JSON bytes
+  // for all values together, and defaults to `json_bytes_max`.
   ValueDecoder(StoredSchemas schemas, std::uint64_t json_bytes_max, std::optional<std::uint64_t> credit = {})
       : schemas_(std::move(schemas)),
         json_bytes_max_(json_bytes_max),
@@ -36,10 +39,11 @@ class ValueDecoder {
   // `object_bytes` is the size so far of the object that the record goes into.
   std::string_view decode(const lake::Record& record, std::uint64_t object_bytes);
 
-  // The binary values for which decode() returned nothing, and the ids among them that have no schema.
+  // The number of binary values that decode() could not turn into JSON, and those of their schema ids that
+  // are unknown.
   std::uint64_t undecoded() const { return undecoded_; }
   const SchemaIdCounts& unknown_ids() const { return unknown_ids_; }
-  // The bytes of JSON that the last call may have written before it failed.
+  // The bytes of JSON that the last decode() may have written before it failed; 0 if it succeeded.
   std::uint64_t wasted_bytes() const { return wasted_bytes_; }
 
  private:

@@ -12,7 +12,8 @@
 #include "sink/format/json_limit.h"
 #include "wire/json.h"
 
-// `[name, offset]` or `[name, offset, id]`. Further elements are ignored.
+// Stores a partition's read position in JSON as `[name, offset]` or `[name, offset, id]`. Further elements
+// are ignored.
 template <>
 struct queen::wire::Scalar<queen::sink::CheckpointPosition> {
   static constexpr std::string_view kSchema = R"("type":"array")";

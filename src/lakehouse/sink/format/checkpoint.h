@@ -20,29 +20,33 @@ inline constexpr std::string_view kCheckpointContentType = "application/zstd";
 
 struct CheckpointPosition {
   std::string partition;
-  std::uint64_t offset = 0;  // first offset of the next window
-  std::optional<Uuid> id;    // the partition incarnation, if known
+  std::uint64_t offset = 0;  // the partition's first offset that is not yet in a committed window
+  std::optional<Uuid> id;    // tells a recreated partition from an earlier one of its name; unset if unknown
   bool operator==(const CheckpointPosition&) const = default;
 };
 
-// Identifies an incarnation of a partition in a large queue, whose checkpoints have no names.
+// Returns a hash of a partition's name and id. The checkpoints of a queue with many partitions store it in
+// place of the name.
 Uuid position_key(std::string_view partition, const std::optional<Uuid>& id);
 
 struct PositionChange {
   static constexpr bool kAllRequired = true;
   Uuid key;
-  std::int64_t offset = 0;  // negative if the partition is gone
+  std::int64_t offset = 0;  // the partition's next offset to read; negative if it was deleted
   bool operator==(const PositionChange&) const = default;
 };
 using PositionChanges = std::vector<PositionChange>;
 
-// An object with position changes, to which several checkpoints can refer. It is encoded as a checkpoint that
-// has only changes.
+// An object in the bucket with changes to the read offsets of partitions. Several checkpoints can refer to
+// it. It is encoded as a checkpoint that has only changes.
 struct CheckpointPart {
-  std::uint64_t k = 0;      // of the checkpoint that added it
-  Uuid hash;                // of its changes, so that two owners never write different ones under one key
-  std::uint32_t count = 0;  // of its changes
-  // Set if the part has yet to be stored, or has been read. Shared with the engine until it is stored.
+  std::uint64_t k = 0;  // window number of the checkpoint that added this part
+  // Hash of the part's content. It is in the object's key, so two nodes never write different content to one
+  // key.
+  Uuid hash;
+  std::uint32_t count = 0;  // number of partition offsets in this part
+  // The part's partition offsets. Null unless the part has yet to be uploaded, or has been downloaded. Shared
+  // with the WindowEngine until the upload.
   std::shared_ptr<const PositionChanges> changes;
   bool operator==(const CheckpointPart&) const = default;
 };
@@ -50,19 +54,21 @@ CheckpointPart make_part(std::uint64_t k, PositionChanges changes);
 
 struct Checkpoint {
   std::uint64_t k = 0;
-  std::int64_t t_end = 0;  // µs
+  std::int64_t t_end = 0;  // end of the window after which the checkpoint was taken, µs
   std::vector<CheckpointPosition> positions;
-  // The parts and then the changes apply in order. They give the offsets of the partitions that `positions`
-  // lacks.
+  // `parts` and then `changes` are applied in order to get the read offsets of the partitions that
+  // `positions` does not list by name.
   std::vector<CheckpointPart> parts = {};
   PositionChanges changes = {};
 
-  // Neither this checkpoint nor one that continues it has a part with a lower `k`.
+  // Returns the lowest window number of any part object that this checkpoint, or one that builds on it,
+  // refers to.
   std::uint64_t parts_from_k() const { return parts.empty() ? k : parts.front().k; }
   bool operator==(const Checkpoint&) const = default;
 };
 
-// Returns one zstd frame. Positions are sorted by name, so the output is independent of their order.
+// Encodes a checkpoint as one zstd frame. Partitions are sorted by name, so the output is independent of
+// their order.
 Bytes encode_checkpoint(Checkpoint checkpoint);
 // Errors: corrupt, also if the decompressed size exceeds `bytes_max` or parsing would take more than
 // `memory_bytes_max`.

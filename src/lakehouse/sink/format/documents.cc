@@ -27,7 +27,8 @@ struct IntentRange {
   static constexpr bool kAllRequired = true;
   std::string partition;
   std::uint64_t from = 0, to = 0;
-  wire::Omitted<std::int64_t> created_at{};  // only of a lost range
+  // Creation time of the partition; set only if the offsets are lost.
+  wire::Omitted<std::int64_t> created_at{};
 };
 BOOST_DESCRIBE_STRUCT(IntentRange, (), (partition, from, to, created_at))
 
@@ -104,8 +105,8 @@ struct StartDocument {
 };
 BOOST_DESCRIBE_STRUCT(StartDocument, (), (t_start))
 
-// Puts a space after each colon and comma outside of strings. `columns` becomes the last field, without
-// spaces.
+// Encodes `document` as JSON with a space after each colon and comma outside of strings. The JSON text
+// `columns`, if any, is added unchanged as the last field.
 template <class T>
 std::string stored_form(const T& document, std::string_view columns = {}) {
   std::string out;
@@ -230,7 +231,8 @@ Result<Intent> parse_intent(std::string_view json) {
 }
 
 void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
-  if (!lake::check_evolution(columns, next)) return;  // a JSONL window has no columns
+  // Keeps the current typed columns if `next` is no valid successor, as for a JSONL window, which has none.
+  if (!lake::check_evolution(columns, next)) return;
   const auto source = [](const lake::Column& column) {
     return std::tie(column.pointer, column.precision, column.unit);
   };

@@ -13,31 +13,36 @@ struct ErasureRecord {
   static constexpr bool kAllRequired = true;
   std::string queue, partition;
   std::int64_t before = 0;     // µs; the partition's older records are erased
-  std::string signature = {};  // see erasure_signature()
+  std::string signature = {};  // HMAC of the other fields, which shows that a sink wrote them
 };
 BOOST_DESCRIBE_STRUCT(ErasureRecord, (), (queue, partition, before, signature))
 
-// The KV row machine::kErasureSyncKey. A backup has it together with the erasures up to `known_before`.
+// The KV row that says how far the broker has caught up with the erasures that are recorded in the bucket. A
+// backup that has this row also has all erasures up to the time `known_before`.
 struct ErasureSyncDocument {
   static constexpr bool kAllRequired = true;
   std::string secret;
-  std::string bucket, folder;  // where the records were last read
-  // In µs, and 0 until the bucket has been read once. Records before `signed_from` are older than the secret.
+  std::string bucket, folder;  // where the objects that record erasures were last read
+  // Erasures before `signed_from` are older than the signing secret, so their signatures are not checked. The
+  // broker has all erasures before `known_before`. Both are in µs, and 0 until the bucket has been read once.
   std::int64_t signed_from = 0, known_before = 0;
 };
 BOOST_DESCRIBE_STRUCT(ErasureSyncDocument, (), (secret, bucket, folder, signed_from, known_before))
 
-// The folder of a tenant's records, with a final slash. Keys sort by `before`.
+// Returns the bucket folder of the objects that record a tenant's erasures, with a final slash. Their keys
+// sort by the time of the erasure.
 std::string erasures_folder(std::string_view prefix, std::string_view tenant);
-// A name in that folder that precedes those of the records from `before` on, and follows the others.
+// Returns an object name to start a listing at, so that it yields exactly the erasures with the time `before`
+// or later.
 std::string erasures_from(std::int64_t before);
 std::string erasure_name(const ErasureRecord& record);
-// The key of a marker which says that a repetition of the erasure, after a restore, may have left messages
-// that were made from erased data. Their rows stay in the table, so a broker that is restored later must
-// learn of them, although it never had them.
+// Returns the key of a marker object. It says that a broker which repeated this erasure after a restore may
+// have kept messages that were made from the erased data. Their rows stay in the table, so a broker that is
+// restored later must learn of them, although it never had them.
 std::string derived_kept_key(std::string_view prefix, std::string_view tenant, const ErasureRecord& record);
 bool is_erasure_of(std::string_view key, std::string_view queue);
-// Shows that the record was written by a sink that knew `secret`.
+// Returns an HMAC of the erasure, which shows that its object in the bucket was written by a sink that knew
+// `secret`.
 std::string erasure_signature(const ErasureRecord& record, std::string_view secret);
 
 std::string encode(const ErasureRecord& record);

@@ -13,33 +13,36 @@
 
 namespace queen::sink {
 
-// Nothing is garbage until a keep_from_*() call says so. Holds a hash of each kept key; a collision only
-// keeps an object. Not thread-safe.
+// Decides which objects of a queue may be deleted from the bucket. At first none may; each keep_from_*() call
+// makes older objects of one kind deletable, and keep() exempts single keys. Kept keys are held as hashes, so
+// a collision only keeps an object. Not thread-safe.
 class Garbage {
  public:
   explicit Garbage(const LakePath& path);
 
-  // Selects the table's metadata files before the snapshot `current`, and its other files before `oldest`.
-  // The caller must keep() the manifests of `oldest`.
+  // Makes the Iceberg metadata files from before snapshot `current` deletable, and the table's Avro files
+  // from before snapshot `oldest`. The caller must keep() the manifests that `oldest` uses.
   void keep_from_snapshot(std::uint64_t oldest, std::uint64_t current);
-  // Selects what the inventory stored at `key` has replaced. The caller must keep() the files of its pages.
+  // Makes the data files and window manifests deletable that `inventory`, the list of live files stored at
+  // `key`, supersedes. The caller must keep() the data files that it still lists.
   void keep_from_inventory(const std::string& key, const Inventory& inventory);
-  // Selects the parts of checkpoints before `from_k`.
+  // Makes the part objects of checkpoints deletable if they were written before window number `from_k`.
   void keep_from_checkpoint(std::uint64_t from_k);
   void keep(std::string_view key);
 
-  // The prefixes to list.
+  // Returns the key prefixes that must be listed to find all deletable objects.
   std::vector<std::string> folders() const;
-  // `key` is untrusted.
+  // Returns whether the object at `key` may be deleted. `key` is untrusted.
   bool contains(std::string_view key) const;
 
  private:
   struct Rule {
     std::string folder, name_start, name_end;
-    std::uint64_t first = 0, end = 0;  // of the number that follows `name_start`
+    // A key matches if the number that follows `name_start` in its name is in [first, end).
+    std::uint64_t first = 0, end = 0;
   };
 
-  std::string objects_, sidecar_;  // see queue_prefixes()
+  std::string objects_, sidecar_;  // key prefixes of the queue's data objects, and of its metadata
   std::vector<Rule> rules_;
   std::unordered_set<std::uint64_t> kept_;
 };

@@ -19,19 +19,22 @@ namespace queen::sink {
 // the records of each partition in the order of the log.
 struct LiveFile {
   ManifestObject object;
-  std::int64_t min_ts = 0, max_ts = 0;  // µs, inclusive; no record is outside them
-  std::uint32_t columns_hash = 0;       // hash_of() the typed columns that it was written with
-  // Set if decoding its values again is useless until the queue uses a higher schema row than this.
+  std::int64_t min_ts = 0, max_ts = 0;  // bounds of the file's record timestamps, in µs, inclusive
+  std::uint32_t columns_hash = 0;       // hash of the user-defined columns that the file was written with
+  // If set, decoding the file's binary values again is useless until the queue uses a stored schema with a
+  // higher sequence number than this.
   std::optional<std::uint32_t> decoded_through = {};
-  std::string decoded_source = {};  // the registry to which `decoded_through` applies; empty for any
+  // URL hash of the schema registry to which `decoded_through` applies; empty if it applies to any.
+  std::string decoded_source = {};
   static constexpr std::uint32_t kAllSchemas = INT32_MAX;
-  // JSONL objects are in the lake, but not in its table.
+  // Returns false for a JSONL object, which is in the lake but not in its Iceberg table.
   bool parquet() const { return object.key.ends_with(".parquet"); }
   bool operator==(const LiveFile&) const = default;
 };
 std::uint32_t hash_of(const lake::Columns& columns);
 
-// Consecutive files, and the losses that their windows reported.
+// A part of the list of a lake's live files: consecutive data files, and the offset ranges that were reported
+// lost in their time.
 struct FilePage {
   std::vector<LiveFile> files;
   std::vector<LostRange> lost;
@@ -40,29 +43,33 @@ struct FilePage {
 };
 FilePage page_of(const Manifest& window);
 
-// Describes a stored FilePage.
+// The key, time range and size of one stored page of the list of a lake's live files.
 struct PageEntry {
   static constexpr bool kAllRequired = true;
   std::string key;
-  std::int64_t min_ts = 0, max_ts = 0;  // µs, inclusive
+  std::int64_t min_ts = 0, max_ts = 0;  // bounds of the record timestamps in the page's files, µs, inclusive
   std::uint64_t entries = 0;
-  // Key of a page with only its lost ranges, which a repair cannot get from the table; empty if it has none.
+  // Key of a second copy of the page's ranges of lost offsets, because a repair cannot recover those from the
+  // Iceberg table. Empty if the page has none.
   wire::Omitted<std::string> lost_copy = {};
   bool operator==(const PageEntry& other) const {
     return key == other.key;
-  }  // a key contains its page's hash
+  }  // comparing keys suffices, because a key contains the hash of the page's content
 };
 BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 
-// How far an erasure has got in the lake. It is dropped once the broker has noted its end.
+// How far the erasure of a partition's records from the lake's files has got. The entry is dropped once the
+// broker has noted the end of the erasure.
 struct TableErasure {
   static constexpr bool kAllRequired = true;
   std::string partition;
-  std::int64_t before = 0;        // µs; see store::ErasureRow
+  std::int64_t before = 0;        // µs; the partition's records before this time are to be erased
   std::int64_t clean_before = 0;  // µs; no live file has an older record of the partition
-  bool scanning = false;          // it is part of a scan that the next window continues
+  bool scanning = false;          // a scan of the files for this erasure is unfinished, and will be resumed
   std::uint64_t rows = 0, files = 0;
-  std::uint64_t k = 0;  // the window that removed the last record; 0 until the next inventory
+  // Number of the window whose commit removed the last erased record; 0 until the maintenance after that
+  // commit.
+  std::uint64_t k = 0;
   // Set if the table keeps rows of other partitions that have the erased partition's name as their key.
   wire::Omitted<bool> key_remains = {};
 
@@ -80,33 +87,40 @@ BOOST_DESCRIBE_STRUCT(TableErasure, (),
 
 struct Inventory {
   static constexpr bool kAllRequired = true;
-  // It stands for the windows `first_k` to `through_k`. The manifests of earlier ones were already missing
-  // when maintenance began, and their objects are never rewritten or deleted.
+  // The inventory lists the live files of the windows numbered `first_k` to `through_k`. The manifests of
+  // earlier windows were already missing when maintenance began, and their objects are never rewritten or
+  // deleted.
   std::uint64_t first_k = 1, through_k = 0;
-  // Objects that maintenance wrote in earlier generations are never deleted either: their inventory was lost.
+  // Objects that maintenance wrote with a lower generation number in their key are never deleted, because the
+  // list that said which of them are live was lost.
   std::uint64_t first_generation = 0;
-  std::int64_t t_end = 0;           // of window `through_k`, µs
+  std::int64_t t_end = 0;           // end time of the last window that the inventory covers, µs
   std::int64_t expired_before = 0;  // µs; older records may have been removed by retention
-  bool other_prefix = false;        // it has had files under an earlier prefix, where nothing is deleted
-  std::vector<PageEntry> pages;     // in lake order
-  PartitionIndex index;             // empty unless the queue is read beyond retention
-  // Keys of the pages that list what its maintenance window removed, without statistics, and added.
+  // The lake has had files under an earlier key prefix, where the sink deletes nothing.
+  bool other_prefix = false;
+  std::vector<PageEntry> pages;  // the pages that list the live files, oldest records first
+  // Says when each partition was written. Empty unless the queue has the option readBeyondRetention.
+  PartitionIndex index;
+  // Keys of the pages that list the data files which the commit of this inventory removed (without their
+  // statistics) and added.
   std::vector<std::string> removed, added;
   std::vector<TableErasure> erasures = {};
-  std::int64_t omitted_before = 0;  // µs; where window `first_k` starts, if that is above 1
+  // If the inventory omits the first windows, the time (µs) at which the windows that it covers begin.
+  std::int64_t omitted_before = 0;
   bool operator==(const Inventory&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(Inventory, (),
                       (first_k, through_k, first_generation, t_end, expired_before, other_prefix,
                        omitted_before, pages, index, removed, added, erasures))
 
-// The objects that the root names.
+// Returns the keys of the pages and index segments that `inventory` refers to directly.
 std::vector<std::string> keys_of(const Inventory& inventory);
 
 std::string encode(const Inventory& inventory);
 std::string encode(const FilePage& page);
-// Parse the untrusted object that is stored under `key`. Errors: corrupt, also if it does not have the hash
-// in `key`, or names an object of another queue.
+// These two functions parse the root and a page of the list of a queue's live files, from the untrusted
+// object at `key`. Errors: corrupt, also if the object does not have the hash in `key`, or names an object of
+// another queue.
 Result<Inventory> parse_inventory(std::string_view key, std::string_view json);
 Result<FilePage> parse_page(std::string_view key, std::string_view json);
 

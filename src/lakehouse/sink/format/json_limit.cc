@@ -7,7 +7,7 @@
 namespace queen::sink {
 
 Status check_json_limit(std::string_view json, std::uint64_t memory_bytes_max) {
-  // About what a key or a value takes in the structs that it is read into.
+  // An estimate of the memory that one JSON key or value takes once it is parsed into a struct.
   constexpr std::uint64_t kValueBytes = 24;
   const auto precedes_value = [](char c) { return c == ',' || c == ':' || c == '[' || c == '{'; };
   const auto values = static_cast<std::uint64_t>(std::ranges::count_if(json, precedes_value));

@@ -9,8 +9,8 @@
 
 namespace queen::sink {
 
-// Parsing holds three copies of the text: the original, the parser's and its unescaped strings. So a text
-// longer than a third of the limit never passes.
+// Parsing JSON holds three copies of the text: the original, the parser's and its unescaped strings. So a
+// text longer than a third of the memory limit is always refused.
 inline constexpr std::uint64_t kJsonCopies = 3;
 
 // Estimates the memory for parsing `json`, without allocating. Errors: corrupt (above `memory_bytes_max`).

@@ -19,13 +19,15 @@ constexpr std::size_t kKeySegmentBytesMax = 255;
 // How much of a shortened queue name is kept, in bytes before encoding.
 constexpr std::size_t kReadableNameBytes = 48;
 
-// `<prefix>/[_queen/]tenant=…/queue=…`.
+// Returns `<prefix>/<sidecar>tenant=…/queue=…`. `sidecar` is `_queen/` for the queue's metadata, and empty
+// for its data.
 std::string root_of(const LakePath& path, std::string_view sidecar) {
   return fmt::format("{}/{}tenant={}/{}", path.prefix, sidecar, percent_encode_name(path.tenant),
                      queue_segment(path));
 }
 
-// Bounds before 1970 have no sortable decimal form of fixed width; they are written as 0.
+// Returns a timestamp as it is written in an object's key. Times before 1970 have no sortable decimal form of
+// fixed width, so they become 0.
 std::int64_t key_time(std::int64_t us) {
   return std::max<std::int64_t>(us, 0);
 }
@@ -74,7 +76,8 @@ std::optional<std::int64_t> next_boundary(Align align, std::int64_t us) {
 std::string queue_segment(const LakePath& path) {
   std::string full = "queue=" + percent_encode_name(path.queue);
   if (full.size() <= kKeySegmentBytesMax) return full;
-  // Readers decode the segment, so it must not end inside a UTF-8 sequence.
+  // A queue name that is too long for a key is truncated and gets its hash appended. Readers decode the name,
+  // so it must not end inside a UTF-8 sequence.
   return fmt::format("queue={}~{}", percent_encode_name(truncate_utf8(path.queue, kReadableNameBytes)),
                      s3::sha256_hex(path.queue));
 }
@@ -105,8 +108,8 @@ std::string data_key(const LakePath& path, Align align, const WindowBounds& boun
   const std::size_t key_bytes = key.size() + name.size() + end.size();
   const std::size_t segment_bytes = key_bytes - key.rfind('/') - 1;
   const bool fits = key_bytes <= kObjectKeyBytesMax && segment_bytes <= kKeySegmentBytesMax;
-  // A name that does not fit is replaced by `~` and its hash. That is unambiguous, because no encoded name
-  // contains `~`.
+  // A partition name that makes the key too long is replaced by `~` and its hash. That is unambiguous,
+  // because no percent-encoded name contains `~`.
   return key + (fits ? name : "~" + s3::sha256_hex(run->partition)) + end;
 }
 
@@ -247,8 +250,8 @@ std::string loss_total_key(std::string_view sink, std::string_view queue, Loss k
 std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind) {
   return machine::sink_key(loss_count_prefix(sink, kind), queue, ":acknowledged");
 }
-// The separator is `=`, not `:`. A queue name in a key always has `=` escaped, so no queue's documents can
-// begin with this prefix.
+// Returns the KV key prefix of the rows that show which nodes run the sink. It ends in `=`, not `:`. A queue
+// name in a key always has `=` escaped, so no queue's rows can begin with this prefix.
 std::string presence_prefix(std::string_view sink) {
   return fmt::format("s3:{}:node=", sink);
 }

@@ -13,43 +13,46 @@ namespace queen::sink {
 
 BOOST_DEFINE_FIXED_ENUM_CLASS(Align, std::uint8_t, hour, day, none)
 enum class Layout : std::uint8_t { merged, per_partition };
-std::string_view name_of(Align align);    // `hour`, `day`, `none`
-std::string_view name_of(Layout layout);  // `merged`, `per-partition`
-// Both accept only the names that name_of() returns. Aliases belong to the settings.
+std::string_view name_of(Align align);    // returns `hour`, `day` or `none`
+std::string_view name_of(Layout layout);  // returns `merged` or `per-partition`
+// parse_align() and parse_layout() accept only the names that name_of() returns, not the aliases that the
+// settings allow.
 std::optional<Align> parse_align(std::string_view name);
 std::optional<Layout> parse_layout(std::string_view name);
 
 // Returns the length of an hour or a day in µs, or nullopt for Align::none.
 std::optional<std::int64_t> align_unit_us(Align align);
-// Rounds `us` down to a multiple of the unit, even if negative. Returns `us` for Align::none.
+// Rounds the time `us` down to the start of its hour or day, even if negative. Returns `us` for Align::none.
 std::int64_t align_floor(Align align, std::int64_t us);
-// Returns the first multiple of the unit after `us`, or nullopt for Align::none.
+// Returns the start of the first hour or day after the time `us`, or nullopt for Align::none.
 std::optional<std::int64_t> next_boundary(Align align, std::int64_t us);
 
 // Where one queue of one tenant lives in the bucket. Names are plain here and percent-encoded in keys.
 // Those that would make a key segment longer than 255 bytes are shortened.
 struct LakePath {
-  std::string prefix;  // without outer slashes, not empty
+  std::string prefix;  // the root of every key in the bucket; not empty, and without outer slashes
   std::string tenant;
   std::string queue;
 };
 struct WindowBounds {
   std::uint64_t k = 0;       // window number, starting at 1
-  std::int64_t t_start = 0;  // µs
-  std::int64_t t_end = 0;    // µs, exclusive
+  std::int64_t t_start = 0;  // the window has the records from this log time on, µs
+  std::int64_t t_end = 0;    // the window has the records before this log time, µs
   bool operator==(const WindowBounds&) const = default;
 };
-struct PartitionRun {  // the records of one object under layout per-partition
+struct PartitionRun {  // The offsets in a data object that holds a single partition (layout per-partition).
   std::string partition;
-  std::uint64_t first_offset = 0, last_offset = 0;  // inclusive
+  std::uint64_t first_offset = 0, last_offset = 0;  // both are inclusive
   bool operator==(const PartitionRun&) const = default;
 };
 
-// `<prefix>/tenant=…/queue=…/dt=…/hour=…/w-<k>-<tStart>-<tEnd>[-p-<partition>-<first>-<last>].<ext>`. `hour=`
-// is left out under align day only. `extension` without a leading dot.
+// Returns the key of a window's data object:
+// `<prefix>/tenant=…/queue=…/dt=…/hour=…/w-<k>-<tStart>-<tEnd>[-p-<partition>-<first>-<last>].<ext>`.
+// `hour=` is left out only with Align::day. `extension` has no leading dot.
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
                      std::string_view extension, const PartitionRun* run = nullptr);
-// Returns `k` of a data_key() or of its location, and nullopt for any other name.
+// Returns the window number in the key or URL of a data object (`…/w-<number>-…`), or nullopt for any other
+// name.
 std::optional<std::uint64_t> window_of_key(std::string_view key);
 // Returns the common key prefix of a window's data objects.
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
@@ -62,20 +65,21 @@ std::string checkpoint_key(const LakePath& path, std::uint64_t k);
 std::string checkpoint_part_key(const LakePath& path, std::uint64_t k, std::string_view hash);
 // Returns the common prefix of the queue's checkpoint keys, ending in a slash.
 std::string checkpoint_prefix(const LakePath& path);
-// The root of the queue's Iceberg table, without a trailing slash.
+// Returns the bucket key of the folder of the queue's Iceberg table, without a trailing slash.
 std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
-// `<prefix>/_queen/tenant=…/queue=…/data/<generation>-<hash>.<extension>`: an object that maintenance wrote
-// after the maintenance window `generation`. `sha256` is of its content, in hex.
+// Returns `<prefix>/_queen/tenant=…/queue=…/data/<generation>-<hash>.<extension>`, the key of an object that
+// table maintenance writes. `generation` is the window number of the last commit of maintenance. `sha256` is
+// of the object's content, in hex.
 std::string maintenance_key(const LakePath& path, std::uint64_t generation, std::string_view sha256,
                             std::string_view extension);
-// The marker that the sweep writes before it deletes manifests. It has the number of a committed window, and
-// so still shows how far the lake has got. It sorts after the data objects, so a listing of the newest ones
-// finds it.
+// Returns the key of the marker object that garbage collection writes before it deletes manifests. The marker
+// has the number of a committed window, and so still shows how far the lake has got. It sorts after the data
+// objects, so a listing of the newest ones finds it.
 std::string maintained_key(const LakePath& path);
-// Returns whether `key` is a data object or a maintenance_key() of the queue that `beside` belongs to, under
-// any prefix.
+// Returns whether `key` is a data object, or an object written by table maintenance, of the same queue as the
+// key `beside`. The key prefix may differ.
 bool is_data_key_of(std::string_view beside, std::string_view key);
 // A key that is never written. Reading it shows whether the bucket responds.
 std::string probe_key(std::string_view prefix);
@@ -87,7 +91,8 @@ bool is_table_file_key(const LakePath& path, std::string_view key);
 // Returns the window number, or nullopt if `key` is not a valid checkpoint key of this queue.
 std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::string_view key);
 
-// KV keys, in namespace `queen-s3` of the queue's tenant.
+// These functions return the keys of a sink's KV rows for one queue, in the namespace `queen-s3` of the
+// queue's tenant.
 std::string lease_key(std::string_view sink, std::string_view queue);
 std::string intent_key(std::string_view sink, std::string_view queue);
 std::string committed_key(std::string_view sink, std::string_view queue);
@@ -95,7 +100,8 @@ std::string start_key(std::string_view sink, std::string_view queue);
 std::string continue_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
 
-// The typed columns and the table policy of a queue are shared by all sinks of the tenant.
+// The KV keys of a queue's user-defined columns and table policy have no sink name, because all sinks of the
+// tenant share them.
 std::string columns_key(std::string_view queue);
 inline constexpr std::string_view kTablePolicyPrefix = "table:";
 std::string table_policy_key(std::string_view queue);
@@ -106,15 +112,18 @@ std::string first_start_key(std::string_view sink);
 std::string clock_key(std::string_view sink);
 std::string unknown_loss_prefix(std::string_view sink);
 std::string unknown_loss_key(std::string_view sink, std::string_view queue);
-// Records that the lake lacks: they left the log too early, or are older than the starting point of `latest`.
+// Why the lake lacks records: they were `removed` from the log before the sink read them, or `skipped` as
+// older than the point at which the sink began the queue.
 enum class Loss : bool { removed, skipped };
-// The keys of the total and of the acknowledged count both start with this prefix.
+// Returns the KV key prefix of the rows that count a sink's lost or skipped records: the totals, and the
+// numbers that operators have acknowledged.
 std::string loss_count_prefix(std::string_view sink, Loss kind = Loss::removed);
 std::string loss_total_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);
 std::string loss_acknowledged_key(std::string_view sink, std::string_view queue, Loss kind = Loss::removed);
 std::string unreachable_key(std::string_view sink);
 std::string reachable_key(std::string_view sink);
-std::string presence_prefix(std::string_view sink);  // `s3:<sink>:node=`
+// KV key prefix of the rows that show which nodes run the sink.
+std::string presence_prefix(std::string_view sink);
 std::string presence_key(std::string_view sink, std::string_view instance);
 
 }  // namespace queen::sink

@@ -14,29 +14,34 @@
 
 namespace queen::sink {
 
-// Yields the pages in reverse lake order, newest first; the files within a page are in lake order. It needs
-// no listing and holds one manifest and the inventory's root. Not thread-safe.
+// Iterates over the data files that a queue's lake holds, in pages, newest page first; within a page the
+// oldest file is first. It needs no listing of the bucket, and holds only one manifest and the root of the
+// inventory (the stored list of live files). Not thread-safe.
 class LiveFiles {
  public:
-  // Uses `k`, `t_end`, `manifest` and `inventory` of `head`. With `after_k` > 0, which must be at least the
-  // inventory's `through_k`, it yields only the windows after that one.
+  // Iterates over the lake as of the commit `head`, of which it uses `k`, `t_end`, `manifest` and
+  // `inventory`. With `after_k` > 0 it yields only the windows with higher numbers; the inventory must then
+  // cover none of those.
   explicit LiveFiles(const Committed& head, std::uint64_t after_k = 0);
 
   bool done() const { return !root_due_ && k_ <= floor_k_ && pages_left_ == 0; }
-  // Requires !done().
+  // Returns the key of the object that the caller must download and pass to read(). Requires !done().
   const std::string& next_key() const;
-  // `content` is the untrusted object at next_key(), or nullopt if there is none. The page may be empty.
-  // Errors: not_found, corrupt; both name the key, and nothing has advanced.
+  // Parses `content`, the untrusted object at next_key() or nullopt if there is none, and returns the data
+  // files that it lists, possibly none. Errors: not_found, corrupt; both name the key, and the iteration has
+  // not advanced.
   Result<FilePage> read(const std::optional<Bytes>& content);
 
-  // The number of the window whose manifest next_key() is; 0 if it is a part of the inventory.
+  // Returns the window number of the manifest that is to be read next, or 0 if the next object is a part of
+  // the inventory (the stored list of live files).
   std::uint64_t next_window() const { return root_due_ || k_ <= floor_k_ ? 0 : k_; }
-  // Gives up on the windows that have not been read, and returns how many they are.
+  // Skips the window manifests that have not been read yet, and returns how many they are.
   std::uint64_t skip_windows();
   // The manifest that the last read() parsed, if it parsed one.
   const std::optional<Manifest>& window() const { return window_; }
   void release_window() { window_.reset(); }
-  // Empty until the first read(), and if the lake has none.
+  // Returns the root of the stored list of live files. It is empty until the first read(), and if the lake
+  // has no such list.
   const Inventory& inventory() const { return inventory_; }
 
  private:

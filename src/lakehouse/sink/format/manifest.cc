@@ -14,7 +14,8 @@ namespace {
 
 using wire::Omitted;
 
-// Keys and bounds are copied into the Iceberg table, which would otherwise grow without limit.
+// Limits on the object keys and column bounds in a manifest. Both are copied into the Iceberg table, which
+// would otherwise grow without limit.
 constexpr std::size_t kManifestKeyBytesMax = 1024, kManifestBoundBytesMax = 2 * lake::kBoundBytesMax;
 
 struct ColumnEntry {
@@ -183,8 +184,8 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   if (intent.operation == Operation::drop) return out;
 
   out.abandoned = pointer.abandoned;
-  // The intent's columns apply only if they can follow the pointer's. An ordinary window may have committed
-  // newer columns since the pass read them.
+  // The user-defined columns that maintenance wants to commit apply only if they are a valid evolution of the
+  // committed ones. A window of records may have committed newer columns since maintenance read them.
   const auto changed = lake::parse_columns(intent.columns);
   out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
   out.misfits.resize(out.columns.size());
@@ -315,7 +316,8 @@ bool matches(const Manifest& manifest, const Intent& intent, std::string_view si
 }
 
 std::uint32_t hash_of(const lake::Columns& columns) {
-  // Tables find columns by id, so names and order are no reason to rewrite a file.
+  // The hash omits the columns' names and order. Iceberg finds columns by id, so a change of those is no
+  // reason to rewrite a file.
   std::uint32_t hash = 0;
   for (std::size_t i = 0; i < columns.size(); ++i)
     hash += static_cast<std::uint32_t>(

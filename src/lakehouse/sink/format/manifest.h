@@ -14,17 +14,21 @@
 
 namespace queen::sink {
 
-// Records that left the log without reaching an object.
+// Offsets of records that left the log before the sink had copied them to the bucket.
 using LostRange = OffsetRange;
 
 struct ManifestObject {
   std::string key;
   std::uint64_t bytes = 0, records = 0;
-  std::string sha256;               // of the object's bytes, lower-case hex
-  std::optional<PartitionRun> run;  // layout per-partition only
-  // Only of Parquet objects with records. `payload` has no bounds.
+  std::string sha256;  // of the object's bytes, lower-case hex
+  // The object's partition and offsets. Set only if each partition has its own object (layout per-partition).
+  std::optional<PartitionRun> run;
+  // Per-column statistics; empty unless the object is Parquet and has records. The column `payload` has no
+  // bounds.
   std::vector<lake::ColumnStatistics> statistics = {};
-  std::string footer_sha256 = {};  // only with identity columns, for readers of ranges
+  // Hash of the Parquet footer, for readers that download only parts of the object. Set only if the object
+  // has the message-id columns that reads beyond retention use.
+  std::string footer_sha256 = {};
   bool operator==(const ManifestObject&) const = default;
 };
 
@@ -33,40 +37,47 @@ struct Manifest {
   WindowBounds bounds;
   std::string format, compression, layout;
   std::vector<ManifestObject> objects;
-  std::uint64_t records = 0, bytes = 0;        // sums over `objects`
+  std::uint64_t records = 0, bytes = 0;        // totals over the window's data objects
   std::uint64_t partitions = 0;                // distinct partitions with records
-  std::optional<std::int64_t> min_ts, max_ts;  // µs; unset if there are no records
+  std::optional<std::int64_t> min_ts, max_ts;  // range of the records' timestamps, µs; unset without records
   std::vector<LostRange> lost;
-  std::string previous = {};  // key of the manifest before this one, if it is under another prefix
+  std::string previous = {};  // key of the previous window's manifest, if that is under another key prefix
   std::string writer;
-  std::int64_t committed_at_us = 0;  // the writer's wall clock; encoded in whole ms
+  std::int64_t committed_at_us = 0;  // the writing node's wall clock; stored in whole milliseconds
   lake::Columns columns = {};
-  std::vector<std::uint64_t> misfits = {};  // for each of `columns`: values stored as NULL for not fitting
+  // For each user-defined column, how many values were stored as NULL because they did not fit its type.
+  std::vector<std::uint64_t> misfits = {};
   bool message_columns = false;
   Operation operation = Operation::append;
-  std::string inventory = {};  // key of the root that applies from this window on; empty if there is none
-  std::vector<AbandonedSpan> abandoned = {};  // as in the commit pointer
+  // Key of the list of live files that applies from this window on; empty if maintenance has written none.
+  std::string inventory = {};
+  // The time spans whose records are in the lake but not in the log, because the log was restored from a
+  // backup.
+  std::vector<AbandonedSpan> abandoned = {};
   std::optional<DecodingResult> decoding = {};
   bool operator==(const Manifest&) const = default;
 };
 
-// The manifest of the maintenance window that follows the window of `pointer`.
+// Builds the manifest for a commit of table maintenance, which adds no records. `pointer` describes the
+// previous commit.
 Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& pointer, std::string sink,
                               const LakePath& path);
 
 // Returns compact JSON in the documented field order.
 std::string encode(const Manifest& manifest);
-// Unknown fields are ignored; `tenant` and `lost` may be absent. Errors: corrupt, naming the field.
+// Parses a window's manifest. Unknown fields are ignored; `tenant` and `lost` may be absent. Errors: corrupt,
+// naming the field.
 Result<Manifest> parse_manifest(std::string_view json);
 // Parses the manifest that is stored under `key`, for a reader that follows the keys in it. The reader's
 // credentials may reach more of the bucket than those of the manifest's author, so it is also corrupt if an
 // object is outside the data folder beside `key`, or if `previous` is not this queue's preceding manifest.
 Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json);
 
-// The key of the manifest of the window before that of `manifest`, whose own key is `key`.
+// Returns the key of the previous window's manifest. `key` is the key of `manifest` itself.
 std::string previous_manifest_key(const Manifest& manifest, std::string_view key);
 
-// Returns whether `manifest` is the finished upload of `intent` for this sink, tenant and queue.
+// Returns whether `manifest` has the window bounds, format and writer that `intent` announced, and belongs to
+// this sink, tenant and queue.
 bool matches(const Manifest& manifest, const Intent& intent, std::string_view sink, const LakePath& path);
 
 }  // namespace queen::sink

@@ -44,7 +44,8 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
             object_count(plan, format.layout));
 
   lake::WriterOptions options{lake::IdentityColumns{format.identity_columns}};
-  // The decoder limits the object's size, but sees it grow only by whole row groups. So those are kept small.
+  // The decoder of binary values limits the object's size, but sees it grow only by whole Parquet row groups.
+  // So those are kept small.
   if (format.decoding) options.row_group_bytes = format.decoding->json_bytes_max;
   const auto writer =
       lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns,
@@ -84,7 +85,8 @@ Status add_statistics(ManifestObject& entry, BytesView object) {
   if (!statistics) return std::move(statistics).error();
   entry.statistics = std::move(statistics->columns);
 
-  // The identity columns are not in the table's schema.
+  // Drops the statistics of the columns for message id, trace id, producer and partition id, which are not in
+  // the Iceberg table's schema.
   const std::size_t identity_columns =
       std::erase_if(entry.statistics, [](const lake::ColumnStatistics& column) {
         return column.field_id >= lake::kMessageIdFieldId && column.field_id <= lake::kIncarnationFieldId;

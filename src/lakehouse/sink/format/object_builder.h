@@ -28,16 +28,19 @@ auto catch_exceptions(Work work) -> decltype(work()) {
 }
 
 struct BuiltObject {
-  ManifestObject entry;  // key, sizes, digest
+  ManifestObject entry;  // the object's key, sizes and SHA-256, for the window's manifest
   std::string content_type;
-  std::shared_ptr<const Bytes> body;   // shared with the upload, which may outlive the caller's wait
-  std::vector<std::uint64_t> misfits;  // for each typed column
+  // The object's bytes. Shared with the upload, which may go on after the caller has stopped waiting.
+  std::shared_ptr<const Bytes> body;
+  // For each user-defined column, how many values did not fit its type and became NULL.
+  std::vector<std::uint64_t> misfits;
 };
 
-// Returns 1 for the merged layout, otherwise the number of partitions. Objects are built one at a time to
-// bound memory use.
+// Returns how many data objects a window is written as: 1 for the merged layout, otherwise one per partition.
+// They are built one at a time to bound memory use.
 std::size_t object_count(const WindowPlan& plan, Layout layout);
-// Returns whether any record of the window needs the message columns.
+// Returns whether any record of the window needs the optional Parquet columns for a message's key, headers
+// and binary value.
 bool needs_message_columns(const WindowPlan& plan);
 
 // Determines an object's key and encoding.
@@ -47,15 +50,15 @@ struct ObjectSpec {
   Align align = Align::hour;
   std::string product_version;  // embedded in Parquet metadata
 };
-// Builds object `index` (less than object_count(), in partition name order). CPU-bound; does no I/O. Errors:
-// invalid, naming the partition and offset that the writer rejected. All objects of a decoded window share
-// one `decoder`.
+// Encodes the window's data object number `index` (less than object_count(), in partition name order).
+// CPU-bound; does no I/O. Errors: invalid, naming the partition and offset that the writer rejected. If
+// binary values are decoded, all objects of the window must share one `decoder`.
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,
                                  ValueDecoder* decoder = nullptr);
 // Sets the statistics of a Parquet object from its footer. Errors: corrupt.
 Status add_statistics(ManifestObject& entry, BytesView object);
-// Fills in the fields that come from the plan, so that the plan can be freed early. The caller then calls
-// add_object() for each object and sets `committed_at_us`.
+// Returns a window's manifest with the fields that depend on its records, so that the records in `plan` can
+// be freed early. The caller then calls add_object() for each data object and sets `committed_at_us`.
 Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std::string sink,
                         const LakePath& path, std::string writer);
 void add_object(Manifest& manifest, ManifestObject object);

@@ -11,7 +11,8 @@ namespace {
 constexpr char kIndexBlockVersion = 1;
 constexpr std::size_t kExtentsPerBlock = 4096;
 
-// Levels 0 and 1 have one node each. From there, a node has eight children.
+// Returns how many leading bits of a partition's hash select a node at `level` of the index's trie. Levels 0
+// and 1 have one node each; from there, a node has eight children.
 std::uint32_t prefix_bits(std::uint32_t level) {
   return level < 2 ? 0 : 3 * (level - 1);
 }

@@ -12,23 +12,29 @@
 
 namespace queen::sink {
 
-// Consecutive offsets of one partition.
+// An entry of the partition index: consecutive offsets of one partition, and the times at which they were
+// written.
 struct Extent {
-  std::uint64_t hash = 0;  // partition_hash()
+  std::uint64_t hash = 0;  // hash of the partition's name
   TimeSpan times{0, 0};
   std::uint64_t first = 0, last = 0;
-  std::uint64_t slice = 0;  // see PartitionIndex; 0 for a lost range, whose time is the partition's creation
+  // Number of the group of consecutive files that has these offsets. It is 0 if the offsets are lost; `times`
+  // is then the partition's creation time.
+  std::uint64_t slice = 0;
   auto operator<=>(const Extent&) const = default;
 };
 using Extents = std::vector<Extent>;
 
-// Part of a SHA-256, so that a producer cannot choose a name that collides with another's.
+// Hashes a partition's name for the index. It uses part of a SHA-256, so that a producer cannot choose a name
+// that collides with another's.
 std::uint64_t partition_hash(std::string_view name);
 
-// Sorts the extents, removes duplicates, and joins those that continue each other within a slice.
+// Sorts the index entries, removes duplicates, and joins a partition's adjacent offset ranges if they are in
+// the same slice (group of files).
 void normalize(Extents& extents);
 
-// A node of a trie over the hashes. New extents enter at level 0, and move down when a node is full.
+// One object of the partition index: a node of a trie over the hashes of partition names. New entries go into
+// level 0, and move down when a node is full.
 struct IndexSegment {
   static constexpr bool kAllRequired = true;
   static constexpr std::uint32_t kLevelMax = 10;
@@ -36,10 +42,13 @@ struct IndexSegment {
   std::uint64_t prefix = 0;
   std::string key = {};
   std::int64_t max_ts = 0;
-  std::vector<std::uint64_t> block_ends = {};  // in bytes; the blocks divide its hashes evenly
+  // The byte position at which each block of the object ends. The blocks divide the segment's range of hashes
+  // evenly.
+  std::vector<std::uint64_t> block_ends = {};
 
   static std::uint64_t prefix_of(std::uint64_t hash, std::uint32_t at_level);
-  // Checks a segment that was read from the bucket. The methods below require a valid one.
+  // Returns whether the level and block positions of an index segment, as read from the bucket, are within
+  // their limits. The methods below require that.
   bool valid() const;
   bool covers(std::uint64_t hash) const { return prefix_of(hash, level) == prefix; }
   std::size_t block_of(std::uint64_t hash) const;
@@ -53,7 +62,8 @@ struct PartitionIndex {
   static constexpr bool kAllRequired = true;
   std::int64_t before = 0;             // µs; the index has all older records
   std::vector<TimeSpan> skipped = {};  // times that are not indexed, because a file was unreadable
-  // A slice is a run of files that is cheap to search: of one hour, and about one merged file.
+  // A slice is a group of consecutive files that is cheap to search: within one hour, and about as large as
+  // one merged file. These are the number of the current slice and its size so far.
   std::uint64_t slice = 1, slice_bytes = 0;
   std::vector<IndexSegment> segments = {};
   bool operator==(const PartitionIndex&) const = default;
@@ -62,11 +72,11 @@ BOOST_DESCRIBE_STRUCT(PartitionIndex, (), (before, skipped, slice, slice_bytes, 
 
 inline constexpr std::size_t kSegmentExtentsMax = 1 << 18;
 
-// Returns the object, and sets `max_ts` and `block_ends`. `extents` are normalized, and `segment` covers
-// them.
+// Encodes index entries as one object, and sets `segment.max_ts` and `segment.block_ends`. `extents` must
+// have been through normalize(), and their hashes must belong to `segment`.
 Bytes encode_segment(std::span<const Extent> extents, IndexSegment& segment);
-// Appends the extents of an untrusted block to `out`. Errors: corrupt, also above kSegmentExtentsMax in
-// `out`.
+// Decodes an untrusted block of the partition index, and appends its entries to `out`. Errors: corrupt, also
+// if `out` would exceed kSegmentExtentsMax entries.
 Status decode_block(BytesView block, Extents& out);
 
 }  // namespace queen::sink

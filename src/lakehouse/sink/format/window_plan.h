@@ -13,18 +13,20 @@ namespace queen::sink {
 
 struct PlannedPartition {
   std::string name;
-  RecordList records;  // in offset order, an older incarnation first
+  // In offset order. If the partition was deleted and recreated, the records of the older one come first.
+  RecordList records;
 };
 
 struct WindowPlan {
   WindowBounds bounds;
-  std::vector<PlannedPartition> partitions;  // in byte order of their names, none empty
-  std::vector<LostRange> lost;               // found while this window was filled
+  std::vector<PlannedPartition> partitions;  // sorted bytewise by name; each has records
+  // Offsets that were found to have left the log unread while this window's records were collected.
+  std::vector<LostRange> lost;
   std::uint64_t records = 0;
   std::uint64_t weight = 0;
 };
 
-// The offsets of the plan's records.
+// Returns the offset ranges of all records in a window that is ready for upload.
 inline OffsetRanges offsets_of(const WindowPlan& plan) {
   OffsetRanges out;
   for (const PlannedPartition& partition : plan.partitions)

@@ -25,7 +25,7 @@ class Interrupt {
   explicit Interrupt(Executor& executor) : executor_(executor), wake_(executor) {}
   void stop();
   void hand_off();
-  // Clears the hand-off request, so that the task can continue.
+  // Clears the request to hand the queue to another node, so that the task can continue.
   void hand_off_done();
   bool stopping() const { return stopping_; }
   bool any() const { return stopping_ || handing_off_; }
@@ -33,7 +33,8 @@ class Interrupt {
   static constexpr std::int64_t kInterruptedUs = 250'000;
   // Sleeps for `us` or until interrupted. If already interrupted, sleeps for at most `interrupted_us`.
   Task<void> pause(std::int64_t us, std::int64_t interrupted_us = kInterruptedUs);
-  // queen::retry() with pauses of at least `wait_us_min`, which an interrupt shortens as in pause().
+  // Repeats `attempt` with backoff until it has a result. Each pause is at least `wait_us_min`, but is cut to
+  // `interrupted_us` once the task has been asked to stop or hand off its queue.
   template <class T, class Try>
   Task<T> retry(Random& random, Try attempt, std::int64_t wait_us_min = 0,
                 std::int64_t interrupted_us = kInterruptedUs) {
@@ -59,7 +60,7 @@ class LogRateLimiter {
     std::int64_t next_us = 0;
     std::uint64_t suppressed = 0;
   };
-  std::map<std::string, Kind, std::less<>> kinds_;  // a fixed set of kinds
+  std::map<std::string, Kind, std::less<>> kinds_;  // by kind of log line; callers use a fixed set
 };
 
 }  // namespace queen::sink

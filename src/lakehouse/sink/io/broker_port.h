@@ -23,7 +23,8 @@ class ErasureReads;
 
 namespace queen::sink {
 
-// Per-entry errors that the engine handles. It retries any other error.
+// Error codes for one partition or queue in the broker's responses, which the sink handles specifically. It
+// retries after any other code.
 inline constexpr std::string_view kErrorUnknown = "UNKNOWN_TOPIC_OR_PARTITION";
 inline constexpr std::string_view kErrorOutOfRange = "OFFSET_OUT_OF_RANGE";
 inline constexpr std::string_view kErrorBadCursor = "BAD_CURSOR";
@@ -34,9 +35,9 @@ std::string_view name_of(CallClass cls);
 
 struct CallError {
   CallClass cls = CallClass::transport;
-  int status = 0;                              // 0 unless `cls` is status
-  std::string text;                            // broker errors are truncated to 2,000 bytes
-  std::optional<std::int64_t> retry_after_us;  // overrides the backoff, without jitter
+  int status = 0;    // an HTTP status code; 0 unless `cls` is CallClass::status
+  std::string text;  // the error message; one from the broker is truncated to 2,000 bytes
+  std::optional<std::int64_t> retry_after_us;  // if set, the exact delay before a retry, in place of backoff
   bool retriable = true;
 };
 // Creates an error. Transport, body and integrity errors are retriable, as are statuses 408, 429 and 5xx.
@@ -51,56 +52,68 @@ using CallDone = UniqueFunction<void(CallOutcome<T>)>;
 struct FetchRequest {
   std::string partition;
   std::uint64_t offset = 0;
-  std::uint64_t bytes_max = 1ULL << 20;  // 1 B to 8 MiB; the last append is returned whole
+  // How much to read from the partition, 1 B to 8 MiB. The last batch of appended records is returned whole,
+  // even beyond that.
+  std::uint64_t bytes_max = 1ULL << 20;
 };
 struct FetchedEntry {
-  std::string error;  // empty, or an entry error (kErrorUnknown, kErrorOutOfRange, …)
+  std::string error;  // empty, or why this partition was not read, such as kErrorOutOfRange
   RecordList records;
-  std::uint64_t high_watermark = 0;  // last offset + 1
+  std::uint64_t high_watermark = 0;  // the partition's last offset + 1
   std::uint64_t log_start = 0;
-  std::optional<Uuid> id = {};  // the partition incarnation that was read, if known
-  // Set if the entry was skipped because earlier entries used up the call's byte limit.
+  // The id of the partition that was read, if known. It changes if the partition is deleted and recreated.
+  std::optional<Uuid> id = {};
+  // Set if this partition was not read, because earlier partitions used up the fetch's byte limit.
   bool deferred = false;
 };
 struct FetchResponse {
-  std::vector<FetchedEntry> entries;  // one per request, in request order
+  std::vector<FetchedEntry> entries;  // one for each requested partition, in request order
 };
 
 struct ChangedRequest {
-  std::optional<std::int64_t> since_us;  // nullopt selects all partitions
+  std::optional<std::int64_t> since_us;  // list the partitions written since this time; nullopt lists all
   std::string after;                     // cursor from the previous page; empty for the first
-  std::uint32_t limit = 1000;            // 1..1000
-  bool with_queue_created_at = false;    // costs a scan of the tenant's queues
-  std::string tombstones_of_sink = {};   // empty = read no tombstones
-  std::string tombstones_after = {};     // key of the last one read
+  std::uint32_t limit = 1000;            // the most partitions in a page, 1 to 1000
+  // Whether to return the queue's creation time, which costs a scan of the tenant's queues.
+  bool with_queue_created_at = false;
+  // Name of the sink whose tombstones (KV rows that describe deleted partitions) are returned too; empty for
+  // none.
+  std::string tombstones_of_sink = {};
+  // Only tombstones (KV rows that describe deleted partitions) after this key are returned.
+  std::string tombstones_after = {};
 };
 struct ChangedRow {
   std::string name;
-  std::optional<Uuid> id;  // the partition incarnation, if known
+  std::optional<Uuid> id;  // changes if the partition is deleted and recreated; unset if unknown
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
-  std::int64_t last_write_at = 0;  // µs
-  std::int64_t created_at = 0;     // µs; 0 = unknown
+  std::int64_t last_write_at = 0;  // log time of the partition's last write, µs
+  std::int64_t created_at = 0;     // log time of the partition's creation, µs; 0 if unknown
 };
-// Partitions of one queue as they were when they were removed.
+// A KV row in which the broker describes deleted partitions of one queue, as they were at their deletion.
 struct Tombstone {
   std::string key, queue;
-  std::vector<ChangedRow> partitions;  // none if the row is damaged
+  std::vector<ChangedRow> partitions;  // the deleted partitions; empty if the KV row is damaged
 };
 struct ChangedPage {
-  std::string error;           // empty, kErrorUnknown or kErrorBadCursor
-  std::int64_t safe_time = 0;  // µs; read before the rows, in the same store read
+  std::string error;  // empty on success; else kErrorUnknown (no such queue) or kErrorBadCursor
+  // The log time, in µs, before which no new record can appear. It is read before the partitions, in the same
+  // view of the store.
+  std::int64_t safe_time = 0;
   std::vector<ChangedRow> partitions;
-  std::optional<std::string> next;                    // unset on the last page
-  std::optional<std::int64_t> queue_created_at = {};  // µs; if requested and the queue exists
-  // Only the last page of a pass, or one with kErrorUnknown, has tombstones. They are read after the
-  // partitions, so that a partition which is deleted during the pass is not missed.
+  std::optional<std::string> next;  // cursor for the next page of partitions; unset on the last page
+  // In µs. Set only if the request asked for it and the queue exists.
+  std::optional<std::int64_t> queue_created_at = {};
+  // The KV rows that describe deleted partitions. Only the last page of a listing has them, or a page that
+  // says that the queue is unknown. They are read after the partitions, so that a partition which is deleted
+  // during the listing is not missed.
   std::vector<Tombstone> tombstones = {};
   bool more_tombstones = false;
 };
 
 using ErasureChange = std::variant<machine::EraseCommand, machine::ErasureProgressCommand>;
-// The part of a BrokerPort that concerns erasures.
+// The calls with which a sink reads the broker's erasures of partitions, repeats them and reports their
+// progress.
 class ErasurePort {
  public:
   virtual ~ErasurePort() = default;
@@ -108,8 +121,8 @@ class ErasurePort {
   virtual void submit(ErasureChange change, CallDone<machine::Nothing> done) = 0;
 };
 
-// Thread-safe. Every call returns immediately and calls `done` exactly once, on an unspecified thread. A
-// write that returns an error may still have been applied.
+// The sink's interface to the broker, for one tenant. Thread-safe. Every call returns immediately and calls
+// `done` exactly once, on an unspecified thread. A write that returns an error may still have been applied.
 class BrokerPort {
  public:
   virtual ~BrokerPort() = default;
@@ -122,17 +135,18 @@ class BrokerPort {
   virtual void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) = 0;
   // Returns the names of the tenant's queues, omitting the empty name.
   virtual void list_queues(CallDone<std::vector<std::string>> done) = 0;
-  // Null for a broker that erases nothing. It lives as long as this port.
+  // Returns the interface for erasures of partitions, which lives as long as this object. Null for a broker
+  // that erases nothing.
   virtual ErasurePort* erasures() { return nullptr; }
   // Returns at once whether the queue has the option readBeyondRetention in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
-  // Returns at once how many records the queue has in the bases of a compacted topic, where no fetch of a
-  // sink finds them.
+  // Returns, without blocking, how many records of a compacted Kafka topic the log cleaner has moved out of
+  // the ordinary log, so that a sink's fetches do not find them.
   virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }
-  // Returns at once why the data version of the cluster does not allow decoded values yet; nullopt if it
-  // does.
+  // Returns, without blocking, why the cluster's data version is too old for storing values that were decoded
+  // with a schema registry; nullopt if it is new enough.
   virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }
-  // Returns at once whether every node can read compressed table metadata.
+  // Returns, without blocking, whether every node of the cluster can read gzip-compressed Iceberg metadata.
   virtual bool reads_gzip_metadata() const { return true; }
 };
 

@@ -13,7 +13,8 @@ namespace {
 constexpr std::int64_t kReadTimeoutUs = 30'000'000;
 constexpr std::int64_t kKvTimeoutUs = 10'000'000;
 
-// Calls begin(done), and continues on `executor` with the response or the timeout, whichever arrives first.
+// Starts a call to the broker with begin(callback), and continues on `executor` with the response or a
+// timeout error, whichever arrives first.
 template <class T, class Begin>
 Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_us, const char* what,
                                        Begin begin) {
@@ -140,7 +141,8 @@ std::string format_error(std::string_view what, const CallError& error) {
 }
 
 std::string format_error(std::string_view what, const s3::S3Error& error) {
-  // The message of a failed request usually begins with "<operation> of <key>", and then needs no prefix.
+  // `what` is "<operation> <key>". The S3 client's message usually names both already, and then is not
+  // prefixed with `what`.
   const std::string_view key = what.substr(std::min(what.find(' '), what.size()));
   if (!key.empty() && error.message.find(fmt::format(" of{} in bucket ", key)) != std::string::npos)
     return error.message;

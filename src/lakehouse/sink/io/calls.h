@@ -14,11 +14,13 @@
 
 namespace queen::sink {
 
-// Used only on `executor`, which must outlive the last callback of `port`. KV calls time out after 10 s and
-// other calls after 30 s, with a transport error. Late responses are dropped.
+// Makes a sink's calls to the broker as coroutines. Used only on `executor`, which must outlive the last
+// callback of `port`. KV calls time out after 10 s and other calls after 30 s, with a transport error. Late
+// responses are dropped.
 class BrokerCalls {
  public:
-  // Is told the result of every KV call: whether it had a put, and its error, which is empty on success.
+  // A callback that gets the result of every KV call: whether the call had a put, and its error, which is
+  // empty on success.
   using OnKv = std::function<void(bool puts, const std::string& error)>;
 
   BrokerCalls(BrokerPort& port, Executor& executor, OnKv on_kv = nullptr)
@@ -26,17 +28,20 @@ class BrokerCalls {
   Task<CallOutcome<FetchResponse>> fetch(std::string queue, std::vector<FetchRequest> requests);
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);
-  // Runs a single operation. It must not be `required`, because the result cannot show a rolled-back batch.
+  // Runs a single KV operation. Its flag `required` must not be set, because the result cannot show that a
+  // failed precondition rolled the batch back.
   Task<CallOutcome<machine::KvOpOutcome>> kv_one(machine::KvOp op);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
-  // Null if the broker erases nothing; erase() must then not be called.
+  // Returns the interface for reading the broker's erasures of partitions. Null if the broker erases nothing;
+  // erase() must then not be called.
   const query::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
   Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
-  // Checkpoints with parts and compressed table metadata were introduced by the same data version.
+  // Returns whether every node can read checkpoints that are split into several objects. The same data
+  // version introduced those and compressed Iceberg metadata.
   bool reads_checkpoint_parts() const { return reads_gzip_metadata(); }
   Executor& executor() { return executor_; }
 
@@ -46,7 +51,7 @@ class BrokerCalls {
   const OnKv on_kv_;
 };
 
-// Requests to the bucket; each resumes on the executor.
+// Makes single requests to the bucket as coroutines, each of which resumes on the sink's executor.
 class StoreCalls {
  public:
   StoreCalls(s3::ObjectStore& store, Executor& executor) : store_(store), executor_(executor) {}
@@ -57,7 +62,8 @@ class StoreCalls {
   Task<s3::Outcome<std::optional<std::uint64_t>>> head(std::string key);
   Task<s3::Outcome<s3::Listing>> list(std::string prefix, std::string start_after, int max_keys);
   Task<s3::Outcome<s3::RemoveDone>> remove(std::string key);
-  // Reads probe_key(), and returns the error if that fails. Unlike HEAD, GET fails if the bucket is missing.
+  // Checks that the bucket responds, with a GET of a key that is never written, and returns the error if it
+  // does not. Unlike HEAD, GET fails if the bucket is missing.
   Task<std::optional<s3::S3Error>> probe(std::string prefix);
   s3::ObjectStore& store() { return store_; }
 
@@ -70,7 +76,7 @@ class StoreCalls {
 std::string format_error(std::string_view what, const CallError& error);
 std::string format_error(std::string_view what, const s3::S3Error& error);
 
-// KV operations in the sink's namespace.
+// These functions build operations on the sink's namespace of the broker's KV store.
 machine::KvOp kv_get(std::string key);
 machine::KvOp kv_list(std::string prefix);
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds);

@@ -11,71 +11,92 @@ namespace queen::sink {
 struct Bounds {
   // Each comment says what is counted, and what happens when the bound is reached.
 
-  // Partitions in a page of discovery. Another page is requested.
+  // The most partitions in one page when the sink lists a queue's changed partitions. Another page has the
+  // rest.
   Bound<std::uint32_t> discovery_page{1'000, AtLeast{1}};
-  // Partitions in a fetch. Another fetch has the others.
+  // The most partitions that the sink reads from the log in one fetch. Another fetch has the others.
   Bound<std::size_t> fetch_entries{1'024, AtLeast{1}};
   // Bytes that a fetch reads from one partition, unless one append is larger. Another fetch has the rest.
   Bound<std::uint64_t> fetch_entry_bytes{1 << 20, AtLeast{4'096}};
-  // Partitions that the engine keeps by name; see WindowEngine::limit_named_partitions().
+  // Above this many partitions in a queue, the sink keeps only the offset of each idle one, not its name; see
+  // WindowEngine::limit_named_partitions().
   Bound<std::size_t> named_partitions{1'024, AtLeast{1}};
-  // Partitions whose work is done on the sink's executor. With more, it is done on a builder.
+  // Work on up to this many partitions runs on the sink's executor. With more, it moves to an encoding
+  // thread.
   Bound<std::size_t> inline_partitions{10'000, AtLeast{0}};
-  // Bytes of a stored window that are decoded in one turn, plus the rest of a record. Another turn follows.
+  // Bytes of a downloaded data object that are decoded before the shared thread is yielded, plus the rest of
+  // a record.
   Bound<std::uint64_t> decoded_bytes{2 << 20, AtLeast{1}};
-  // Memory for the records that a continuation looks up together, plus one fetch. Another batch follows.
+  // Memory for one batch of log records that are looked up in the lake after a restore from a backup, plus
+  // one fetch. Another batch follows.
   Bound<std::uint64_t> compared_bytes{64 << 20, AtLeast{1}};
 
-  // Keys in a page of a listing of the bucket. Another page is requested.
+  // The most keys in one page of a listing of the bucket. Another page has the rest.
   Bound<int> listed_keys{1'000, AtLeast{1}};
-  // Rows in a page of the nodes that run a sink. Another page is read.
+  // The most KV rows in one page when the nodes that run a sink are counted. Another page has the rest.
   Bound<std::uint32_t> presence_rows{1'000, AtLeast{1}};
-  // Rows that one call writes to register a sink. Another call follows.
+  // The most KV rows that one call writes to tell the broker which queues a sink copies. Another call
+  // follows.
   Bound<std::size_t> registered_rows{64, AtLeast{1}};
-  // Rows of tombstones that one call deletes. Another call follows.
+  // The most tombstones (KV rows that describe deleted partitions) that one call deletes. Another call
+  // follows.
   Bound<std::size_t> deleted_tombstones{32, AtLeast{1}};
-  // Partitions whose early removals one call reads or deletes. Another call follows.
+  // The most KV rows that one call reads or deletes, of those that record which offsets left the log before
+  // the sink first read a queue. Another call follows.
   Bound<std::uint32_t> early_removals{512, AtLeast{1}};
-  // New erasures that one round records in the bucket. The next round has the others.
+  // The most new erasures of partitions that the sink records in the bucket at a time. The others follow a
+  // second later.
   Bound<std::size_t> recorded_erasures{1'000, AtLeast{1}};
-  // Erasures that share the scans of a table. A further one waits until one of them has ended.
+  // The most erasures of partitions that one scan of a table's files serves. A further one waits until one of
+  // them has ended.
   Bound<std::size_t> table_erasures{2'000, AtLeast{1}};
 
-  // Files and lost ranges in a page of the inventory. Another page is begun.
+  // The most data files and lost offset ranges in one page of the stored list of live files. Then another
+  // page is begun.
   Bound<std::size_t> page_entries{256, AtLeast{1}};
-  // New windows or files that the inventory may lack. The inventory is then written, even if no job has
-  // changed it. The window that writes it counts as a new one, so with a bound of 1 it would be written for
-  // ever.
+  // Once this many new windows or files are missing from the inventory (the stored list of live files), it is
+  // written again, even if maintenance has nothing else to do. That commit counts as a new window, so with a
+  // bound of 1 it would be repeated for ever.
   Bound<std::size_t> unsummarized_entries{32, AtLeast{2}};
-  // Files that a pass of maintenance removes, which bounds its commit. The next pass goes on.
+  // The most files that table maintenance removes in one commit. A later commit removes more.
   Bound<std::size_t> removed_files{2'048, AtLeast{2}};
-  // Files in a merge. Another merge takes the next ones.
+  // The most input files of one merge. Another merge takes the next ones.
   Bound<std::size_t> merged_files{128, AtLeast{2}};
-  // Inputs of a merge that are opened together. The next ones wait for them.
+  // How many input files of a merge are opened concurrently. The next ones wait for them.
   Bound<std::size_t> opened_files{8, AtLeast{1}};
-  // Files whose existence a pass checks. The next pass resumes there.
+  // How many of a table's files each periodic check looks for in the bucket. The next check resumes there.
   Bound<std::size_t> checked_files{32, AtLeast{1}};
-  // Deletions in flight: half of a client's connections, so that mirroring has the others. The next waits.
+  // The most concurrent deletions in the bucket: half of the S3 client's connections, so that uploads have
+  // the others.
   Bound<std::size_t> deletes_in_flight{8, AtLeast{1}};
 
-  // Files that a pass adds to the partition index, plus the other outputs of a merge. The next pass goes on.
+  // The most data files that one round of maintenance adds to the partition index, except that the outputs of
+  // one merge stay together. The next round goes on.
   Bound<std::uint64_t> indexed_files{4'096, AtLeast{1}};
-  // Bytes of the files that a pass adds to the partition index. The next pass goes on.
+  // The most bytes of data files that one round of maintenance adds to the partition index. The next round
+  // goes on.
   Bound<std::uint64_t> indexed_bytes{1 << 30, AtLeast{1}};
-  // Bytes of files in a slice of the index, within which a partition's extents are joined. Another is begun.
+  // Bytes of consecutive data files for which the partition index joins a partition's offsets into one entry.
+  // Then it begins another such group of files (a slice).
   Bound<std::uint64_t> slice_bytes{64 << 20, AtLeast{1}};
 
-  // Row groups in a step of a scan of the lake. The next step resumes there.
+  // The most Parquet row groups that one call reads when the broker scans the lake. The next call resumes
+  // there.
   Bound<std::size_t> scan_groups{32, AtLeast{1}};
-  // Partitions that a step of a scan finds, plus the rest of a row group. The next step resumes there.
+  // The most partitions that one call returns when the broker scans the lake, plus the rest of a row group.
+  // The next call resumes there.
   Bound<std::size_t> scan_runs{16'384, AtLeast{1}};
-  // Bytes that a step of a scan decodes, plus the rest of a row group. The next step resumes there.
+  // The most bytes that one call decodes when the broker scans the lake, plus the rest of a row group. The
+  // next call resumes there.
   Bound<std::uint64_t> scan_bytes{32 << 20, AtLeast{1}};
-  // Extents that a read plans, shared among its ranges; each gets at least one. It returns what those hold.
+  // The most entries of the partition index that one read from the lake follows at a time. They are divided
+  // among the requested offset ranges, each of which gets at least one. The read may then return fewer
+  // messages.
   Bound<std::size_t> planned_extents{65'536, AtLeast{0}};
-  // Lookups and loads that a read runs together. The next ones wait for them.
+  // How many index lookups or row-group downloads one read from the lake runs concurrently. The next ones
+  // wait for them.
   Bound<std::size_t> concurrent_lookups{8, AtLeast{1}};
-  // Row groups that one request fetches when it reads ahead. Another request fetches the next ones.
+  // How many Parquet row groups one request to the bucket fetches when a read from the lake reads ahead.
   Bound<std::size_t> read_ahead_groups{8, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

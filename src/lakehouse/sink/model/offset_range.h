@@ -9,33 +9,36 @@
 
 namespace queen::sink {
 
-// Both ends are inclusive.
+// The offsets `from` to `to` of one partition. Both ends are inclusive.
 struct OffsetRange {
   std::string partition;
   std::uint64_t from = 0, to = 0;
-  // A time span, in µs, that distinguishes incarnations of a partition. It covers the records' timestamps if
-  // they were read, or the partition's creation to its last write if they were lost.
+  // A time span, in µs, that tells a recreated partition from an earlier one of the same name. It covers the
+  // records' timestamps if they were read, or the partition's creation to its last write if they were lost.
   std::int64_t ts_min = 0, ts_max = INT64_MAX;
   bool overlaps_in_time(const OffsetRange& other) const {
     return ts_min <= other.ts_max && other.ts_min <= ts_max;
   }
   std::uint64_t count() const { return to - from + 1; }
-  // Compares the offsets only.
+  // Compares the partition and the offsets, but not the times.
   bool operator==(const OffsetRange& other) const {
     return partition == other.partition && from == other.from && to == other.to;
   }
 };
 using OffsetRanges = std::vector<OffsetRange>;
 
-// Takes the erased offsets out of a range, and returns false if none are left. May be empty.
+// A callback that takes deliberately erased offsets out of a range, and returns false if none are left. The
+// function may be unset.
 using TrimErased = std::function<bool(OffsetRange&)>;
 
-// Offsets that have left the log, and that an earlier run may have committed or skipped.
+// Offsets that have left the log. They are not necessarily lost: before a restart, the sink may have copied
+// or skipped them.
 struct RemovedRange {
   OffsetRange range;
-  // Offsets below this one may have left the log before the queue was mirrored.
+  // Offsets below this one may have left the log before the sink began to copy the queue.
   std::uint64_t mirrored_from = 0;
-  bool after_checkpoint = false;  // no window up to the restored checkpoint has any of them
+  // The offsets follow the sink's last checkpoint, so no window up to that checkpoint has any of them.
+  bool after_checkpoint = false;
 };
 
 std::uint64_t count_of(const OffsetRanges& ranges);

@@ -10,10 +10,11 @@
 namespace queen::sink {
 namespace {
 
-// Small enough to stay below malloc's mmap threshold and to make splits cheap.
+// The size of a block of buffered records. It is small enough to stay below malloc's mmap threshold, and to
+// make splitting a block cheap.
 constexpr std::size_t kBlockBytes = 64 << 10;
 
-// Precedes each record's texts_of(). This format is never persisted.
+// Precedes the strings of each record in a block of buffered records. This format is never persisted.
 struct RecordHeader {
   std::uint64_t offset;
   std::int64_t ts;

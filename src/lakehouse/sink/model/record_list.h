@@ -16,29 +16,30 @@ namespace queen::sink {
 // A borrowed record. A RecordList copies views on insertion; the views it returns are valid until it changes.
 struct RecordView {
   std::uint64_t offset = 0;
-  std::int64_t ts = 0;  // µs
+  std::int64_t ts = 0;  // the record's log time, µs
   std::string_view transaction_id;
-  std::string_view payload;  // as in lake::Record; both strings are under 4 GiB
-  // The identity is kept for every queue, because whether a window stores it is decided after its records are
-  // read.
+  // The message's stored payload; empty if it is null. It and `transaction_id` are each under 4 GiB.
+  std::string_view payload;
+  // The message id, trace id, producer and partition id. They are buffered for every queue, because whether
+  // they are written to the bucket is decided only after the records are read.
   lake::Identity identity = {};
 };
 
-// Returns the bytes charged to the window size and the memory budget: 64 plus the lengths of the transaction
-// id, partition name, trace id, producer and payload (4 if null).
+// Returns a record's *weight*, the bytes that it counts towards the size of a window and the memory budget:
+// 64 plus the lengths of the transaction id, partition name, trace id, producer and payload (4 if null).
 std::uint64_t weight_of(std::string_view partition, const RecordView& record);
 
 // Stores records in exactly sized blocks of about 64 KiB, with 32 bytes of overhead per record. Appending and
 // splitting move whole blocks. Not thread-safe.
 class RecordList {
   struct Block {
-    Bytes bytes;  // never empty
+    Bytes bytes;  // packed records, each with a header; at least one
     std::uint64_t records = 0;
-    std::uint64_t weight = 0;  // without the partition's name
+    std::uint64_t weight = 0;  // sum of the records' weight_of(), without the partition's name
   };
 
  public:
-  // Valid until its list changes.
+  // Iterates over the records of a RecordList. It is valid until the list changes.
   class Iterator {
    public:
     using iterator_category = std::input_iterator_tag;
@@ -64,7 +65,7 @@ class RecordList {
   RecordList(std::initializer_list<RecordView> records) : RecordList(std::span(records)) {}
 
   void append(RecordList more);
-  // Removes and returns [from, end()). Copies at most one block.
+  // Removes the records from `from` to the end, and returns them. Copies at most one block of records.
   RecordList split_off(Iterator from);
 
   Iterator begin() const { return Iterator(blocks_.data()); }
@@ -72,10 +73,10 @@ class RecordList {
   // Returns the first record at or after `ts`. Requires a list sorted by timestamp.
   Iterator lower_bound(std::int64_t ts) const;
   bool empty() const { return blocks_.empty(); }
-  // Both require a non-empty list.
+  // front() and back() require a non-empty list.
   RecordView front() const { return *begin(); }
   RecordView back() const;
-  // Both are linear in the number of blocks.
+  // size() and weight() take time linear in the number of 64 KiB blocks of records.
   std::uint64_t size() const;
   std::uint64_t weight(std::string_view partition) const;
 

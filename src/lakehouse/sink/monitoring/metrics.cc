@@ -13,7 +13,8 @@ namespace {
 using Type = MetricsPage::Type;
 using Counters = std::map<std::string, TenantCounters>;
 
-// Visits tenants in series order. The default tenant has no `tenant` label, so it comes first.
+// Visits tenants in the order of their Prometheus series. The default tenant has no `tenant` label, so it
+// comes first.
 template <class Map, class Visit>
 void each_tenant(const Map& tenants, const Visit& visit) {
   const std::string first(kDefaultTenant);
@@ -23,7 +24,8 @@ void each_tenant(const Map& tenants, const Visit& visit) {
   }
 }
 
-// Adds one sample for each queue for which `value` returns one.
+// Adds a Prometheus sample for each queue that this node owns or that is failing here, unless `value` returns
+// nullopt for it.
 void gauge_of_queues(MetricsPage& out, const SinkQueues& running, const auto& value) {
   each_tenant(running, [&](const std::string& tenant, const auto& queues) {
     for (const auto& [queue, row] : queues) {

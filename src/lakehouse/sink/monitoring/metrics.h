@@ -16,7 +16,7 @@
 
 namespace queen::sink {
 
-// Holds one count per upper bound, plus an overflow bucket.
+// A Prometheus histogram, with one count for each of N upper bounds and one for larger values.
 template <std::size_t N>
 struct Histogram {
   std::array<std::uint64_t, N + 1> counts{};
@@ -36,13 +36,14 @@ inline constexpr std::array<std::uint64_t, 8> kWindowByteBounds = {
 struct QueueCounters {
   std::uint64_t windows = 0, records = 0, lost = 0, misfits = 0, undecoded = 0, fetch_ok = 0,
                 fetch_failed = 0;
-  std::map<std::string, std::uint64_t> bytes;  // by format
+  std::map<std::string, std::uint64_t> bytes;  // bytes of committed data objects, by file format
 };
 struct TenantCounters {
   std::map<std::string, QueueCounters> queues;
   Histogram<kWindowRecordBounds.size()> window_records;
   Histogram<kWindowByteBounds.size()> window_bytes;
-  std::map<std::pair<std::string, int>, std::uint64_t> requests;  // by operation and status (0 if none)
+  // Number of S3 request attempts, by operation and HTTP status (0 if there was no response).
+  std::map<std::pair<std::string, int>, std::uint64_t> requests;
   std::uint64_t precondition_lost = 0, hand_offs = 0;
 };
 
@@ -50,7 +51,8 @@ struct CommittedWindow {
   std::uint64_t records = 0, bytes = 0, misfits = 0, undecoded = 0;
 };
 
-// Counters survive sink restarts and reconfiguration. Thread-safe.
+// The Prometheus counters of all sinks of a node. They survive sink restarts and reconfiguration.
+// Thread-safe.
 class MetricRegistry {
  public:
   // Initializes series to 0, so that Prometheus sees the first increment.
@@ -64,18 +66,20 @@ class MetricRegistry {
   void count_precondition_lost(const std::string& tenant);
   void count_hand_off(const std::string& tenant);
   void forget_queue(const std::string& tenant, const std::string& queue);
-  // Drops all series of a removed sink. Its requests must have finished, or they would recreate the series.
+  // Drops all Prometheus series of a tenant whose sink was removed. The sink's S3 requests must have
+  // finished, or they would recreate the series.
   void forget(const std::string& tenant);
 
   std::map<std::string, TenantCounters> snapshot() const;
 
  private:
   mutable Mutex mutex_;
-  // Bounded by the sinks of the node and their queues.
+  // Counters by tenant. The size is bounded by the sinks of the node and their queues.
   std::map<std::string, TenantCounters> tenants_ GUARDED_BY(mutex_);
 };
 
-// The source of the gauges: the queues of running sinks, by tenant and queue name.
+// The status of each queue of the running sinks, by tenant and queue name. The Prometheus gauges are computed
+// from it.
 using SinkQueues = std::map<std::string, std::map<std::string, QueueRow>>;
 
 // Renders every metric family, including those without samples. `wall_us` is this node's current time.

@@ -110,7 +110,8 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
   const MutexLock lock(mutex_);
   bucket_.error = error;
   bucket_.checked_at_us = wall_us;
-  // Any response for an object shows that the bucket is reachable. The probe evaluates its listing itself.
+  // Any HTTP response for an object of a queue shows that the bucket is reachable. For the listing that tests
+  // the bucket at startup, the caller decides that itself.
   if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
   if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
 
@@ -124,7 +125,8 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
     return;
   }
 
-  // Creating and aborting a multipart upload succeed even if no part does, so they do not end the failures.
+  // Creating and aborting a multipart upload succeed even if no part does, so their success does not show
+  // that the bucket works again.
   const bool progress = attempt.op != "multipart_create" && attempt.op != "multipart_abort";
   if (probe ? failures_.probe_decides : progress) failures_ = {.count = failures_.count};
 }
@@ -169,7 +171,8 @@ bool StatusBoard::kv_is_failing() const {
   return lasting_kv_failures() != nullptr;
 }
 
-// Without the KV no queue can be claimed or committed, so only those that another node holds can be healthy.
+// Marks the sink and its queues as unhealthy if its calls to the KV store keep failing. Without that store no
+// queue can be claimed or committed, so only those that another node holds can be healthy.
 void StatusBoard::add_kv_failures(Snapshot& snapshot) const {
   const KvFailures* failures = lasting_kv_failures();
   if (failures == nullptr) return;
@@ -260,14 +263,14 @@ void StatusBoard::add_queue_health(Snapshot& snapshot, std::int64_t now_us) cons
     row.healthy = !row.failing && !stale && row.missing_files.empty();
     if (row.failing && health.ok) health = stale_health(name, stale_us);
 
-    // No run measures the lag of a queue that has failed or is stuck before its first commit, so such a queue
-    // shows how stale it is instead.
+    // Nothing measures the lag of a queue that has failed or is stuck before its first commit. Such a queue
+    // shows its last reported lag plus the age of that report instead.
     if (row.failing || (stale && !row.lag_us)) row.lag_us = stale_us;
   }
 }
 
 void StatusBoard::add_losses(Snapshot& snapshot) const {
-  // A deleted queue has no row on the board. Its losses must stay visible, so the snapshot gets one for it.
+  // A deleted queue has no status entry. Its lost records must stay visible, so an entry is made up for it.
   QueueRow deleted;
   deleted.state = QueueState::missing;
   const auto row_of = [&](const std::string& queue) -> QueueRow& {

@@ -21,100 +21,118 @@ BOOST_DEFINE_FIXED_ENUM_CLASS(QueueState, std::uint8_t, claiming, held, restorin
 std::string_view name_of(QueueState state);
 
 struct LastError {
-  std::int64_t at_us = 0;  // wall clock
+  std::int64_t at_us = 0;  // wall-clock time of the error
   std::string message;
 };
 
 // A queue's Iceberg table, as its owner last saw it.
 struct TableStatus {
-  std::string metadata;  // location; empty until the first snapshot is committed
+  std::string metadata;  // location of the Iceberg metadata file; empty before the first snapshot
   std::uint64_t snapshot = 0;
-  std::uint64_t windows_omitted = 0;  // JSONL, or no longer in the bucket
-  std::string error;                  // why the table cannot catch up with the committed windows
+  // How many committed windows the Iceberg table lacks, because they are JSONL or no longer in the bucket.
+  std::uint64_t windows_omitted = 0;
+  std::string error;  // why the Iceberg table cannot catch up with the committed windows; empty if it can
   std::uint64_t rows = 0, files = 0, bytes = 0, snapshots = 0;
   std::int64_t oldest_snapshot_us = 0;
-  bool snapshots_capped = false;  // snapshots are dropped for their number, before they are old
+  // The table has as many snapshots as it may keep, so it drops them before they reach the configured age.
+  bool snapshots_capped = false;
 };
 
-// A table's entry in Glue, as the queue's owner last saw it.
+// A table's entry in the AWS Glue catalog, as the node that owns the queue last saw it.
 struct GlueStatus {
-  std::string table;           // `<database>.<name>`
-  std::uint64_t snapshot = 0;  // as of the last successful attempt; 0 if there is none
-  std::string error = {};      // of the last attempt
+  std::string table;           // the table's name in Glue, as `<database>.<name>`
+  std::uint64_t snapshot = 0;  // id of the Iceberg snapshot that Glue was last set to; 0 if there is none
+  std::string error = {};      // why the last attempt to update Glue failed; empty if it did not
 };
 
-// The maintenance of a queue, as its owner last saw it.
+// The status of the merging, expiry and deletion of a queue's files, as the node that owns the queue last saw
+// it.
 struct MaintenanceStatus {
   bool running = false;
-  std::uint64_t last_k = 0;         // the last maintenance window
-  std::uint64_t swept_k = 0;        // see MaintenanceState
-  std::int64_t expired_before = 0;  // µs
+  std::uint64_t last_k = 0;  // number of the last window that maintenance committed
+  // The files that windows up to this number removed from the table have been deleted from the bucket.
+  std::uint64_t swept_k = 0;
+  std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   // Totals since the sink started on this node.
   std::uint64_t files_removed = 0, files_written = 0, bytes_written = 0, objects_deleted = 0;
-  std::string error;  // of the last pass
+  std::string error;  // why the last maintenance of the table failed; empty if it did not
 };
 
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
   QueueState state = QueueState::claiming;
   bool owned_here = false;
-  std::string held_by;  // when held by another node
+  std::string held_by;  // name of the node that holds the queue's lease, if that is another node
   std::uint64_t k = 0;
   std::optional<std::int64_t> t_end, complete_through, safe_time, lag_us;
   bool redo = false;
   std::uint64_t buffered_bytes = 0, partitions = 0;
-  std::uint64_t windows_committed = 0, records = 0, bytes = 0;  // since the sink started here
-  std::uint64_t records_lost = 0;                 // in snapshots: found by any node, and not acknowledged
-  std::optional<std::uint64_t> swept_partitions;  // known after the last complete discovery pass
-  std::optional<std::uint64_t> checkpoint_age_windows;  // committed k − k of the last checkpoint
+  // Totals of what was committed to the bucket since the sink started on this node.
+  std::uint64_t windows_committed = 0, records = 0, bytes = 0;
+  // Lost records that any node has found and no operator has acknowledged. Set only by
+  // StatusBoard::snapshot().
+  std::uint64_t records_lost = 0;
+  // The number of partitions that the sink knew after its last complete listing of the queue's changed
+  // partitions.
+  std::optional<std::uint64_t> swept_partitions;
+  std::optional<std::uint64_t> checkpoint_age_windows;  // windows committed since the last checkpoint
   std::optional<LastError> last_error;
-  std::uint64_t records_skipped = 0;             // by this node, when it began the queue
-  std::uint64_t unacknowledged_skipped = 0;      // in snapshots: by any node
-  std::string key_segment;                       // `queue=…`, to match requests to the queue
-  bool failing = false;                          // a run or a schema lookup failed, and no retry succeeded
-  std::optional<bool> healthy;                   // in snapshots, for a queue that runs or failed on this node
-  std::optional<TableStatus> table;              // unset if it is turned off, or there is no window yet
-  std::optional<GlueStatus> glue;                // unset without a Glue database or a table
-  std::optional<MaintenanceStatus> maintenance;  // unset if it is turned off
+  // Records that this node did not copy, because they were older than the sink's start on the queue.
+  std::uint64_t records_skipped = 0;
+  // Records that any node has skipped as too old and no operator has acknowledged. Set only by
+  // StatusBoard::snapshot().
+  std::uint64_t unacknowledged_skipped = 0;
+  // The `queue=…` segment of the queue's object keys, by which failed S3 requests are attributed to it.
+  std::string key_segment;
+  // Copying the queue or looking up a schema has failed, and no retry has succeeded yet.
+  bool failing = false;
+  // Set only by StatusBoard::snapshot(), for a queue that this node copies or has failed to copy.
+  std::optional<bool> healthy;
+  std::optional<TableStatus> table;  // unset if Iceberg tables are off, or nothing is committed yet
+  std::optional<GlueStatus> glue;    // unset unless the queue has a table and AWS Glue is configured
+  std::optional<MaintenanceStatus> maintenance;  // unset if table maintenance is turned off
   std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
-  std::uint64_t misfits = 0;                     // the sum of Committed::misfits
-  std::uint64_t undecoded = 0;                   // of Committed::decoding
-  std::string columns_warning;                   // why the queue's columns document is ignored
+  std::uint64_t misfits = 0;    // values stored as NULL because they did not fit the type of their column
+  std::uint64_t undecoded = 0;  // binary values that were stored without decoded JSON
+  std::string columns_warning;  // why the user-defined columns for the queue are ignored; empty if they apply
 };
 
 struct BucketState {
-  std::optional<bool> reachable;  // unset before the first probe
+  std::optional<bool> reachable;  // unset until the bucket has first been tested
   std::string error;
-  std::optional<std::int64_t> checked_at_us;  // wall clock
+  std::optional<std::int64_t> checked_at_us;  // wall-clock time of the last request to the bucket
 };
-// The failed attempts of a node since its last successful one. Listings and deletions do not count.
+// A node's failed requests to the bucket since its last successful one. Listings and deletions do not count.
 struct BucketFailures {
-  std::uint64_t count = 0;  // of all failed attempts so far
-  std::uint64_t first = 0;  // `count` at the first of the current failures; 0 if the last attempt succeeded
-  // Whether a successful probe ends the current failures. It does if a probe was among them, or an error that
-  // is not retried. Otherwise a probe proves nothing, because only uploads may be failing.
+  std::uint64_t count = 0;  // number of all failed requests so far; never reset
+  // The value of `count` when the current series of failures began; 0 if the last request succeeded.
+  std::uint64_t first = 0;
+  // Whether a successful test GET of the bucket (a probe) ends the current series of failures. It does if a
+  // probe was among them, or an error that is not retried. Otherwise a probe proves nothing, because only
+  // uploads may be failing.
   bool probe_decides = false;
-  std::string error = {};  // of the last failed attempt
+  std::string error = {};  // why the last failed request to the bucket failed
 };
 struct AssignmentState {
   std::uint64_t nodes = 1, queues = 0, share = 0, held = 0;
   std::optional<std::string> handing_off;
 };
 
-// Whether the queues on this node keep up with the log.
+// Whether the sink keeps up with the log for the queues that it copies on this node.
 struct HealthStatus {
   bool ok = true;
-  std::size_t queues = 0;  // number of tracked queues
-  std::string queue = {};  // if not ok, the first stale queue by name
+  std::size_t queues = 0;  // number of queues that the health check covers
+  std::string queue = {};  // if not ok, the name of the first queue that lags too far or has failed
   std::int64_t stale_us = 0;
   std::int64_t limit_us = 0;
   std::string kv_error = {};  // the last error, if the sink's KV calls keep failing
 };
 
-// The reports that no operator has deleted yet, by KV key.
+// The reports of records that may be missing from the lake, by KV key. A report stays until an operator
+// deletes it.
 using UnknownLosses = std::map<std::string, UnknownLoss>;
 
-// Thread-safe.
+// Collects the status of one sink and its queues, for status requests and metrics. Thread-safe.
 class StatusBoard {
  public:
   explicit StatusBoard(std::int64_t max_window_us)
@@ -123,7 +141,8 @@ class StatusBoard {
   void set_queue(const std::string& queue, const QueueRow& row);
   void forget_queue(const std::string& queue);
   void set_bucket(BucketState bucket);
-  // Publishes the result of an attempt while the client may still be retrying. `error` is empty on success.
+  // Records the result of one attempt at an S3 request, while the client may still be retrying. `error` is
+  // empty on success.
   void record_attempt(const s3::Attempt& attempt, const std::string& error, std::int64_t wall_us);
   BucketFailures failures() const;
   void forget_failures();
@@ -134,27 +153,30 @@ class StatusBoard {
   void record_kv_call(bool puts, const std::string& error, Clock& clock);
   void forget_kv_calls();
   bool kv_is_failing() const;
-  // While the node yields its queues (see BucketMonitor), snapshots show the bucket as unreachable, even if
-  // it responds with errors.
+  // Records that the node is giving up its queues because it cannot use the bucket (see BucketMonitor).
+  // Meanwhile the status shows the bucket as unreachable, even if it responds with errors.
   void set_yielding(bool yielding);
   void set_assignment(AssignmentState assignment);
-  // The sink is unhealthy while it has an unknown loss.
+  // Records a report of records that may be missing from the lake. The sink is unhealthy while it has such a
+  // report.
   void add_unknown_loss(const std::string& key, const UnknownLoss& loss);
   void set_unknown_losses(UnknownLosses losses);
-  // See LossCounts::add().
+  // Takes a KV row with a queue's total or acknowledged count of lost records. Rows may come in any order,
+  // and more than once.
   void add_loss_count(std::string_view key, std::string_view json);
-  // Unlike the loss counts, which only grow, the skipped counts are replaced as a whole, because a change to
-  // `earliest` lowers a total.
+  // Replaces the counts of records that were skipped as older than the sink's start. They are replaced as a
+  // whole because they can fall, when QUEEN_S3_START is changed to `earliest`.
   void set_skipped_counts(LossCounts counts);
 
-  // The health check tracks a queue from health_begin() on. Its staleness is its last reported lag plus the
-  // age of that report. Times are monotonic. Beginning again keeps the last report.
+  // Includes a queue in the health check, which compares a limit with the queue's last reported lag plus the
+  // age of that report. Times are monotonic. Calling it again keeps the last report.
   void health_begin(const std::string& queue, std::int64_t now_us);
   void health_report(const std::string& queue, std::int64_t lag_us, std::int64_t now_us);
-  // Stops tracking a queue that is held elsewhere, drained or missing. Failed and fenced queues stay tracked.
+  // Removes a queue from the health check. Call it if another node holds the queue, or it was released or
+  // does not exist, but not if it has failed or lost its lease.
   void health_forget(const std::string& queue);
 
-  // A consistent copy of everything, for the status, the metrics and tests.
+  // A consistent copy of the sink's whole status, for the status response, the metrics and tests.
   struct Snapshot {
     std::map<std::string, QueueRow> queues;
     BucketState bucket;
@@ -176,9 +198,10 @@ class StatusBoard {
     LastError error = {};
   };
 
-  // Returns null unless calls have failed for kKvFailingUs.
+  // Returns the current series of failed KV calls if it has lasted for kKvFailingUs, and otherwise null.
   const KvFailures* lasting_kv_failures() const REQUIRES(mutex_);
-  // The steps of snapshot(). `snapshot.health` names the first unhealthy queue that they find.
+  // The following helpers each fill in a part of the result of snapshot(). Its `health` names the first
+  // unhealthy queue that they find.
   HealthStatus stale_health(const std::string& queue, std::int64_t stale_us) const REQUIRES(mutex_);
   void add_attempt_error(QueueRow& row) const REQUIRES(mutex_);
   void add_queue_health(Snapshot& snapshot, std::int64_t now_us) const REQUIRES(mutex_);
@@ -188,30 +211,32 @@ class StatusBoard {
   const std::int64_t stale_us_max_;
   mutable Mutex mutex_;
   std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
-  // The last failed request to the bucket for each queue, by QueueRow::key_segment.
+  // The last failed request to the bucket for each queue, by the `queue=…` segment of the object's key.
   std::map<std::string, LastError> attempt_errors_ GUARDED_BY(mutex_);
   BucketState bucket_ GUARDED_BY(mutex_);
   BucketFailures failures_ GUARDED_BY(mutex_);
   std::optional<KvFailures> failed_puts_ GUARDED_BY(mutex_);
-  std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);  // of all calls without a put
+  // The current series of failures among the KV calls that contain no put.
+  std::optional<KvFailures> failed_reads_ GUARDED_BY(mutex_);
   bool yielding_ GUARDED_BY(mutex_) = false;
   AssignmentState assignment_ GUARDED_BY(mutex_);
-  std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);  // of the tracked queues
+  // The last reported lag of each queue in the health check.
+  std::map<std::string, Lag> lags_ GUARDED_BY(mutex_);
   UnknownLosses unknown_losses_ GUARDED_BY(mutex_);
   LossCounts loss_counts_ GUARDED_BY(mutex_);
   LossCounts skipped_counts_ GUARDED_BY(mutex_);
 };
 
-// The supervisor's view of one sink.
+// The lifecycle state of one tenant's sink on this node, as its SinkSupervisor tracks it.
 struct UnitState {
   std::string tenant;
-  std::string source = "env";      // or `cp`: the control plane
-  std::string workspace;           // empty unless the source is `cp`
+  std::string source = "env";      // where the sink is configured: `env`, or `cp` (control plane)
+  std::string workspace;           // the workspace that defined the sink in the control plane, if any
   std::string phase = "starting";  // starting, running, standby, backoff, stopped, error
-  std::string error;               // why it cannot run
+  std::string error;               // why the sink cannot run, such as invalid settings
   std::uint64_t restarts = 0;
   std::string last_exit;       // reason for the last unexpected exit
-  std::int64_t uptime_us = 0;  // duration of the current run
+  std::int64_t uptime_us = 0;  // time since the sink last started or restarted
   std::int64_t backoff_us = 0;
 };
 // State shared by all sinks of the node.
@@ -220,7 +245,8 @@ struct NodeState {
   std::string_view version;
   std::uint64_t buffered_bytes = 0;
 };
-// Renders one element of `sinks[]`, without credentials. `settings` is null if the configuration is invalid.
+// Renders one sink's element of `sinks[]` in the status response, without credentials. `settings` is null if
+// the configuration is invalid.
 std::string unit_json(const UnitState& unit, const UnitSettings* settings, const NodeState& node,
                       const StatusBoard::Snapshot& now);
 

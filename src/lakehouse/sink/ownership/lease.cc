@@ -28,7 +28,7 @@ Task<DeleteResult> try_delete_own_row(BrokerCalls& calls, const std::string& key
   co_return repeat ? DeleteResult::repeat : DeleteResult::done;
 }
 
-// Returns 0 if the row was not written.
+// Returns the version that a KV put gave its row, or 0 if the row was not written.
 std::uint64_t written_version(const machine::KvOpOutcome& put) {
   return put.applied && put.row ? put.row->version : 0;
 }
@@ -93,7 +93,7 @@ Task<CallOutcome<LeasePollResult>> Lease::poll() {
   LeasePollResult out;
   if (!found->row) co_return out;
   const auto row = parse_lease_row(found->row->value);
-  // A row that is not a lease and never expires would block the queue for good, so it counts as free.
+  // A corrupt lease row that never expires would block the queue for good, so the lease counts as free.
   if (!row && !found->row->expires_at) co_return out;
   out.holder = row ? row->instance : "unknown";
   out.row =
@@ -124,8 +124,8 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   if (winner && winner->instance != names_.instance)
     co_return ClaimResult{.taken = false, .holder = winner->instance};
 
-  // The row belongs to an earlier incarnation of this instance, or is corrupt and never expires. Overwriting
-  // it changes its version, which fences the next write of that incarnation.
+  // The lease row is left from an earlier claim by this same node, or is corrupt and never expires.
+  // Overwriting it changes its version, so any further write under that earlier claim fails.
   co_return co_await take_over(result.row->version);
 }
 

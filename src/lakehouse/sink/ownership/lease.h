@@ -34,28 +34,29 @@
 
 namespace queen::sink {
 
-// The KV TTL of lease and presence rows, in seconds, and how often both are written, in µs.
+// Return the TTL, in seconds, of the KV rows for a queue's lease and a node's presence, and how often those
+// rows are refreshed, in µs.
 std::int64_t ttl_seconds_of(std::int64_t lease_ttl_us);
 std::int64_t refresh_interval_us(std::int64_t lease_ttl_us);
-// Returns 16 random lower-case hex digits.
+// Returns a unique id for one claim of a KV row: 16 random lower-case hex digits.
 std::string make_incarnation(Random& random);
-// Deletes the row at `key` if it belongs to `incarnation`. Retries transient errors for ten seconds, then
-// logs a warning and lets the row expire.
+// Deletes the lease or presence row at `key`, if it still has this node's claim id, `incarnation`. Retries
+// transient errors for ten seconds, then logs a warning and lets the row expire.
 Task<void> delete_own_row(BrokerCalls& calls, std::string key, std::string incarnation, Logger log);
 
 struct LeasePollResult {
   enum class Row : std::uint8_t { free, mine, other };
   Row row = Row::free;
-  std::string holder;  // "unknown" if the row is corrupt
+  std::string holder;  // name of the node that holds the lease; "unknown" if its KV row is corrupt
 };
 struct ClaimResult {
   bool taken = false;
-  std::string holder;  // meaningful only if `taken` is false
+  std::string holder;  // name of the node that holds the lease, if this claim did not take it
 };
 
-// One node's claim on one queue. Used on a single executor. claim(), refresh(), write_fenced() and release()
-// are serialised, so that each expects the version written by the previous one and a node never fences
-// itself.
+// One node's lease on copying one queue, kept in a KV row. Used on a single executor. claim(), refresh(),
+// write_fenced() and release() are serialised, so that each expects the row version written by the previous
+// one, and a node's own writes never make each other fail.
 class Lease {
  public:
   struct Names {
@@ -65,25 +66,27 @@ class Lease {
   };
   Lease(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Logger log);
 
-  // Reads the current holder without writing.
+  // Reads which node holds the queue's lease, without writing.
   Task<CallOutcome<LeasePollResult>> poll();
-  // Acquires the lease if it is free or held by an earlier incarnation of this instance.
+  // Acquires the lease if it is free, or still held by an earlier claim of this same node, as after a
+  // restart.
   Task<CallOutcome<ClaimResult>> claim();
-  // Extends the TTL. Any non-retriable error marks the lease as lost.
+  // Extends the lease's TTL. Any non-retriable error marks the lease as lost.
   Task<CallOutcome<machine::Nothing>> refresh();
   // Atomically refreshes the lease and applies `ops`, and returns the results of `ops`. A failed precondition
   // returns CallClass::precondition, naming the row. If that is the lease row, the lease is lost.
   Task<CallOutcome<std::vector<machine::KvOpOutcome>>> write_fenced(std::vector<machine::KvOp> ops);
-  // Deletes the row. Does nothing if the lease was never acquired.
+  // Gives up the lease by deleting its KV row. Does nothing if the lease was never acquired.
   Task<void> release();
 
   bool held() const { return version_ != 0 && !lost_; }
-  // Returns true if the row may have expired, for example after a process pause or a broker stall.
+  // Returns true if the lease may have expired, for example after a process pause or a broker stall.
   bool overdue() const { return calls_.executor().clock().mono_us() - written_at_us_ > lease_ttl_us_; }
-  // A lost lease stays lost.
+  // Returns whether this node has lost the lease. Once true, it stays true.
   bool lost() const { return lost_; }
   void mark_lost();
-  // Counts batches that failed a precondition, excluding plain refreshes.
+  // Returns how many write_fenced() calls were rolled back by a failed precondition. Plain refreshes of the
+  // lease do not count.
   std::uint64_t batches_rolled_back() const { return batches_rolled_back_; }
   // Sets a hook that runs once, when the lease is lost.
   void on_lost(std::function<void()> hook) { on_lost_ = std::move(hook); }
@@ -100,8 +103,9 @@ class Lease {
   Logger log_;
   AsyncSemaphore writer_;
   std::int64_t since_ms_ = 0;
-  std::int64_t written_at_us_ = 0;  // when the last successful write was sent, monotonic
-  std::uint64_t version_ = 0;       // of the row, as last written; 0 = never held
+  // Monotonic time at which the last successful write of the lease row was sent.
+  std::int64_t written_at_us_ = 0;
+  std::uint64_t version_ = 0;  // version of the lease's KV row at this node's last write; 0 if not held
   bool lost_ = false;
   std::uint64_t batches_rolled_back_ = 0;
   std::function<void()> on_lost_;

@@ -36,7 +36,7 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   const LeaseRow row{.instance = names_.instance, .incarnation = names_.incarnation, .since_ms = since_ms_};
   std::vector<machine::KvOp> ops{kv_put(key, encode(row), ttl_seconds_of(lease_ttl_us_)),
                                  page_op(names_.sink, "", page_rows_)};
-  wrote_ = true;  // even a failed call may have written the row
+  wrote_ = true;  // even a failed call may have written the row, so leave() must delete it
   auto done = co_await calls_.kv(std::move(ops));
   if (!done) co_return tl::unexpected(done.error());
   if (done->ops.size() != 2)
@@ -47,7 +47,8 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   for (std::string after;;) {
     for (const machine::KvFound& found : page.rows)
       if (found.key != key) ++others;
-    // A cursor that does not advance also ends the count.
+    // Returns the number of nodes, including this one, after the last page of rows or if the paging cursor
+    // does not advance.
     if (!page.truncated || !page.next_after || *page.next_after <= after) co_return others + 1;
     after = *page.next_after;
     auto next = co_await calls_.kv_one(page_op(names_.sink, after, page_rows_));

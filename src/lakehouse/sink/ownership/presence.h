@@ -11,7 +11,7 @@
 
 namespace queen::sink {
 
-// Used on a single executor.
+// Announces in a KV row that this node runs a sink, and counts the nodes that do. Used on a single executor.
 class Presence {
  public:
   struct Names {
@@ -22,12 +22,14 @@ class Presence {
   Presence(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Random& random, Logger log,
            const Bounds& bounds = {});
 
-  // Refreshes this node's row every third of the TTL, until stopped. Each heartbeat sets `nodes` to the
-  // number of nodes that run this sink, including this one.
+  // Refreshes the KV row that announces this node every third of its TTL, until stopped. Each refresh sets
+  // `nodes` to the number of nodes that run this sink, including this one.
   Task<void> run(Interrupt& interrupt, std::size_t& nodes);
-  // A withdrawn node deletes its row at the next heartbeat, so that the others share its queues.
+  // While withdrawn, this node does not announce itself: its KV row is deleted at the next refresh, so that
+  // the other nodes share its queues.
   void set_withdrawn(bool withdrawn) { withdrawn_ = withdrawn; }
-  // Deletes the row. Call it after run() has returned and every queue is released.
+  // Deletes the KV row that announces this node. Call it after run() has returned and every queue is
+  // released.
   Task<void> leave();
 
  private:

@@ -11,8 +11,8 @@
 
 namespace queen::sink {
 
-// Orders the tasks that hold or are about to claim a queue. A task takes a ticket before it checks the load,
-// so no two tasks see the same count. Used on a single executor.
+// Counts the queues whose leases this node holds or is about to claim. A queue's task takes a numbered ticket
+// before it checks that count, so no two tasks see the same one. Used on a single executor.
 class ClaimOrder {
  public:
   class Ticket {
@@ -29,7 +29,8 @@ class ClaimOrder {
     ~Ticket() {
       if (claims_ != nullptr) claims_->tickets_.erase(ticket_);
     }
-    // Returns the number of earlier tickets that are still held.
+    // Returns how many queues took a ticket before this one, and are still held or being claimed by this
+    // node.
     std::size_t ahead() const { return claims_ == nullptr ? 0 : claims_->before(ticket_); }
 
    private:
@@ -48,7 +49,7 @@ class ClaimOrder {
   std::uint64_t last_ = 0;
 };
 
-// ceil(queues / max(nodes, 1)).
+// Returns how many of a sink's queues one node should hold: ceil(queues / max(nodes, 1)).
 std::size_t fair_share(std::size_t queues, std::size_t nodes);
 
 // Inputs of claim_at_us(), which returns when a task may claim a free lease. A node waits longer the more
@@ -57,10 +58,11 @@ struct ClaimTiming {
   std::int64_t found_free_us = 0;
   std::int64_t jitter_us = 0;
   std::int64_t lease_ttl_us = 0;
-  std::size_t node_load = 0;                     // earlier tickets on this node
-  std::size_t sink_load = 0;                     // earlier tickets in this sink
-  std::size_t share = 1;                         // this node's fair share of the sink's queues
-  std::optional<std::int64_t> handed_off_at_us;  // when this node handed the queue off; ignored after 2 TTLs
+  std::size_t node_load = 0;  // queues of all sinks that this node holds or began to claim earlier
+  std::size_t sink_load = 0;  // queues of this sink that this node holds or began to claim earlier
+  std::size_t share = 1;      // this node's fair share of the sink's queues
+  // When this node last gave the queue up for another node to take. Ignored after two lease TTLs.
+  std::optional<std::int64_t> handed_off_at_us;
 };
 std::int64_t claim_at_us(const ClaimTiming& timing);
 // Returns the delay before polling a lease that another node holds.
@@ -72,17 +74,19 @@ struct HeldQueue {
   std::uint64_t buffered = 0;
 };
 
-// Hands off one queue at a time once the node has held more than its share for a full TTL.
+// Chooses a queue to give up to other nodes, one at a time, once this node has held more than its fair share
+// for a full lease TTL.
 class Rebalancer {
  public:
   explicit Rebalancer(std::int64_t lease_ttl_us) : ttl_us_(lease_ttl_us) {}
-  // Returns the queue to drain and release now, if any. Called periodically.
+  // Returns the queue whose lease this node should now give up to even out the load, if any. Called
+  // periodically.
   std::optional<std::string> evaluate(std::int64_t now_us, std::size_t share,
                                       const std::vector<HeldQueue>& held);
   void on_released(const std::string& queue, std::int64_t now_us);
-  // Completes a hand-off once another node holds the queue.
+  // Notes that another node holds the queue, which completes its hand-off if this node had released it.
   void on_held_elsewhere(const std::string& queue);
-  // Cancels a hand-off that the queue's task did not carry out.
+  // Cancels the plan to give `queue` to another node, if the queue's task has not released it.
   void on_abandoned(const std::string& queue);
   const std::optional<std::string>& current_hand_off() const { return hand_off_; }
 
