@@ -65,6 +65,7 @@ QUEUES = Layout(
 DEVICES = Layout(
     [
         {"queue": "queue", "partition": "{sub}", "ops": ON_QUEUES},
+        {"queue": "queue", "partition": "{sub}/k", "ops": ["produce"]},  # for the key of its messages
         {"timers": "queue", "key": "{sub}/*", "ops": ON_KEYS},
         {"kv": "ns", "key": "{sub}/*", "ops": ON_KEYS},
         {"kv": "queen-locks", "key": "lock.{sub}", "ops": ON_KEYS},
