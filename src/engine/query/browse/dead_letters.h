@@ -1,4 +1,4 @@
-// Lists, finds and deletes dead letters.
+// Lists and finds dead letters.
 #pragma once
 
 #include <cstdint>
