@@ -31,7 +31,9 @@ RecordView record_of(const query::Message& message, BytesView incarnation) {
 
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
-  constexpr std::uint32_t kRowsMax = 32;  // each lists many partitions
+  // The most tombstones (KV rows that describe deleted partitions) in one page. Few, because each lists many
+  // partitions.
+  constexpr std::uint32_t kRowsMax = 32;
   const query::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
                                  .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
                                  .after = request.tombstones_after,
@@ -50,8 +52,9 @@ std::optional<std::int64_t> queue_created_at(broker::Broker& broker, const std::
   return std::nullopt;
 }
 
-// Reads one entry at a time and defers the rest once the byte limit is exceeded, because an entry may
-// return an append of any size.
+// Reads records from the requested partitions, one partition at a time. Once the sum of the requests' byte
+// limits is exceeded, it marks the remaining partitions as deferred, because one partition may return a batch
+// of any size.
 CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& tenant,
                                      const std::string& queue, const std::vector<FetchRequest>& requests) {
   std::uint64_t requested = 0, fetched_bytes = 0;
@@ -114,8 +117,8 @@ Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Co
   const auto failure = broker::failure_of(result);
   if (!failure) co_return std::get<machine::KvOutcome>(std::move(result->body));
   CallError error = call_error_of(*failure);
-  // A replica that has halted never writes again, so the call is not retried. The replica cannot be reopened
-  // until its sinks have stopped trying.
+  // A Raft replica that has halted never writes again, so the failed KV call is not retried. The replica
+  // cannot be reopened until its sinks have stopped trying.
   if (broker.draining() && broker.cluster() != nullptr &&
       broker.cluster()->replication().status().role == replica::Role::stopped)
     error.retriable = false;
@@ -132,7 +135,8 @@ Task<CallOutcome<machine::Nothing>> run_erasure(broker::Broker& broker, machine:
   co_return tl::unexpected(std::move(error));
 }
 
-// Calls do not refer to the port, because they may outlive it.
+// Implements the sink's calls on the broker in the same process. Pending calls hold no reference to this
+// object, because they may outlive it.
 class BrokerAdapter final : public BrokerPort, ErasurePort {
  public:
   BrokerAdapter(broker::Broker& broker, std::string tenant, Clock& clock, Random& random,
@@ -182,7 +186,8 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return old ? std::optional(old->error) : std::nullopt;
   }
 
-  // Compressed table metadata and decoded values were introduced by the same data version.
+  // Compressed Iceberg metadata needs the same cluster data version as values that are decoded with a schema
+  // registry.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {

@@ -10,11 +10,13 @@
 
 namespace queen::sink {
 
-// Runs a fetch on a thread that may block on disk I/O and stops before the broker. Thread-safe.
+// Runs a sink's read of the log on a thread that may block on disk I/O. Those threads stop before the broker
+// does. Thread-safe.
 using FetchThreads = std::function<void(UniqueFunction<void()>)>;
 
-// Creates a port for one tenant. `broker` must outlive all pending calls; the port, `clock` and `random` need
-// not. `random` is used on the calling thread. KV batches bypass the tenant's rate limit.
+// Creates the interface through which one tenant's sink calls `broker`. `broker` must outlive all pending
+// calls; the result, `clock` and `random` need not. `random` is used on the calling thread. KV batches bypass
+// the tenant's rate limit.
 std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string tenant, Clock& clock,
                                              Random& random, FetchThreads fetch_threads);
 

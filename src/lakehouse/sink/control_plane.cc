@@ -10,7 +10,8 @@ namespace {
 
 constexpr std::uint32_t kPage = 1000;
 
-// The stored row calls a workspace a "cluster", as the control plane's routes do.
+// The JSON of the KV row that defines a tenant's sink. It calls a workspace a "cluster", as the control
+// plane's routes do.
 struct SinkRowDocument {
   static constexpr bool kAllRequired = true, kSnakeCase = true;
   std::string cluster_id, broker_tenant;

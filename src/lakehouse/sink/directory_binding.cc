@@ -12,8 +12,8 @@
 namespace queen::sink {
 namespace {
 
-// The id and the path of the sink's lake directory. They are in a KV row, so that a backup has them together
-// with the commit pointers.
+// The id and the path of the local directory that holds the sink's lake. They are in a KV row, so that a
+// backup has them together with the sink's commits.
 struct DirectoryDocument {
   static constexpr bool kAllRequired = true;
   std::string id, path;
@@ -53,8 +53,8 @@ Status bind_directory(const UnitSettings& unit, std::string_view tenant, const q
                                "to a new name; see docs/guides/lake-directory.md",
                                here.path, bound->path, bound->id)};
   } else if (here.id.empty()) {
-    // The id file is written before the KV row, so that after a crash between the two, the next start adopts
-    // it.
+    // The lake directory's id is written to a file in it before it is written to the KV store, so that after
+    // a crash between the two, the next start takes the id from the file.
     here.id = fmt::format("{:016x}", random.next());
     if (Status done = disk::replace_file(disk, id_path, here.id + "\n"); !done) return done;
   }

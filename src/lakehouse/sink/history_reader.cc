@@ -13,15 +13,16 @@ namespace {
 constexpr int kCallsPerTenant = 8, kRequestsPerTenant = 4;
 constexpr std::int64_t kTurnWaitUs = 5 * kSecondUs;
 
-// Collects the runs of one LakeReader::scan().
+// Does one step of a scan of a queue's lake: reads a bounded number of row groups, and collects the offset
+// range of each partition in them.
 class ScanStep {
  public:
   ScanStep(LakeView& view, query::LakePosition position) : view_(view), at_(std::move(position)) {}
 
   Task<Result<query::LakeStep>> run() {
     view_.read_ahead = true;
-    // The outputs of a merge share their times, so any number of files may have the position's time. All of
-    // those are listed, and enough later ones to fill the step.
+    // The output files of a merge share their time bounds, so any number of files may have the time at which
+    // the scan resumes. All of those are listed, and enough later ones to fill this step of the scan.
     auto files = co_await view_.files(view_.live({at_.ts_us, at_.ts_us}));
     if (files)
       files = co_await view_.files(view_.live({at_.ts_us}), files->size() + view_.bounds().scan_groups);
@@ -197,7 +198,8 @@ class BucketReader final : public query::LakeReader {
                         to_valid_utf8(error.what))};
   }
 
-  // Moves to the reader's thread, and waits until the tenant may have another call in progress.
+  // Opens a queue's lake for one read. It moves to the lake reader's thread, and waits until the tenant is
+  // below its limit of concurrent reads.
   Task<Result<std::unique_ptr<LakeView>>> open(const query::LakeSource& source) {
     Executor& executor = cache_.executor;
     const ReadAccount payer = accounts_(source.tenant);

@@ -7,19 +7,21 @@
 
 namespace queen::sink {
 
-// Where the reads of a tenant are charged. Both are null if the node does not serve the tenant.
+// The memory account to which a tenant's reads of the lake are charged. Both members are null if the node
+// does not serve the tenant.
 struct ReadAccount {
   std::shared_ptr<broker::HeldAccount> account{};
-  // Keeps the account's HeldMemory alive, if that can end before the reader. It is held during a read, whose
-  // caller continues in the same task of the executor.
+  // Keeps the tenant's replica, which has the memory accounting behind `account`, open if it could close
+  // before the reader. It is held during a read, whose caller continues in the same task of the executor.
   std::shared_ptr<void> replica = account;
 };
-// Thread-safe.
+// Returns the memory account for a tenant's reads of the lake. It must be thread-safe.
 using AccountOf = std::function<ReadAccount(const std::string& tenant)>;
 
-// It decodes on `executor`, where tenants take turns, and caches at most `cache_bytes`, within their
-// accounts. Stop the executor before destroying the reader, and destroy it only after
-// `sinks`, whose clients post to it.
+// Creates the reader that serves messages from the lake after they have left the log. It decodes on
+// `executor`, where tenants take turns, and caches at most `cache_bytes`, within the tenants' memory
+// accounts. Stop the executor before destroying the reader, and destroy it only after `sinks`, whose S3
+// clients post to it.
 std::unique_ptr<query::LakeReader> make_lake_reader(const SinkManager& sinks, Executor& executor,
                                                     std::uint64_t cache_bytes, AccountOf accounts);
 

@@ -6,8 +6,9 @@
 namespace queen::sink {
 namespace {
 
-// A node that knows no membership yet runs its sinks. It may be a founder, whose sink must register before
-// any client writes. If it is joining instead, it can write nothing until its replica is reopened with a
+// Returns whether this node runs the sinks of a Raft group, which it does if it is a voter. A node that knows
+// no membership yet runs them too. It may be a founder of the cluster, whose sink must register before any
+// client writes. If it is joining instead, it can write nothing until its replica is reopened with a
 // snapshot.
 Duty duty_in(broker::Broker& broker) {
   if (broker.cluster() == nullptr) return Duty::run;
@@ -22,8 +23,9 @@ struct ServedReplicas::Served final : broker::Attachment {
   Served(ServedReplicas& of, std::size_t number, broker::Broker& open, SinkManager& manager)
       : owner(of), group(number), replica(open), sinks(manager) {}
 
-  // `done` is posted to the reader's executor. After a read has let go of the replica, the broker's code
-  // continues in the same task there, and must finish before the replica closes.
+  // Stops the sinks and lake reads that use this replica, and calls `done` once none does, so that the
+  // replica can close. `done` is posted to the lake reader's executor, because after a read has let go of the
+  // replica, the broker's code continues in the same task there, and must finish first.
   void release(UniqueFunction<void()> done) override {
     const auto alive = owner.served_.find(group);
     owner.served_.withdraw(group, [&reader = owner.parts_.reader_executor, then = std::move(done)]() mutable {
@@ -47,7 +49,8 @@ Duty ServedReplicas::duty(const std::string& tenant) const {
 std::unique_ptr<BrokerPort> ServedReplicas::port(const std::string& tenant) const {
   const auto served = served_.of_tenant(tenant);
   if (!served) return nullptr;
-  // A fetch that has timed out may outlive its port, so each fetch keeps the replica open by itself.
+  // A sink's read of the log that has timed out may outlive the sink's connection to the broker, so each read
+  // keeps the replica open by itself.
   const auto fetch_threads = [this, served](UniqueFunction<void()> fetch) {
     parts_.fetch_threads([served, run = std::move(fetch)]() mutable { run(); });
   };

@@ -7,10 +7,12 @@
 
 namespace queen::sink {
 
-// Thread-safe. Stop both executors before destroying it, or a broker that has not been released.
+// Connects a node's sinks and lake reader to the Raft replicas that the node serves. Thread-safe. Stop the
+// executors of the sinks and the reader before destroying this object, or a broker that is still attached to
+// it.
 class ServedReplicas {
  public:
-  // The references outlive it.
+  // What ServedReplicas depends on. The referenced objects must outlive it.
   struct Parts {
     const broker::TenantGroups& tenants;
     Executor& sink_executor;
@@ -20,13 +22,16 @@ class ServedReplicas {
   };
   explicit ServedReplicas(Parts parts) : parts_(std::move(parts)) {}
 
-  // For SinkParts and make_lake_reader(). A port, its fetches and an account keep the replica open.
+  // For one tenant, these return whether this node runs its sink, the sink's interface to the broker, and the
+  // memory account for reads of its lake. The interface, its pending reads and the account keep the tenant's
+  // replica open.
   Duty duty(const std::string& tenant) const;
   std::unique_ptr<BrokerPort> port(const std::string& tenant) const;
   ReadAccount account(const std::string& tenant) const;
 
-  // Runs the sinks of the group's tenants whenever this node votes in it. The release lasts until they have
-  // given up their leases. Without a leader, they stop trying some time after QUEEN_S3_SHUTDOWN_GRACE_MS.
+  // Runs the sinks of the Raft group's tenants whenever this node votes in the group. Releasing the returned
+  // attachment takes until the sinks have given up their leases. Without a leader, they stop trying some time
+  // after QUEEN_S3_SHUTDOWN_GRACE_MS.
   std::unique_ptr<broker::Attachment> attach(std::size_t group, broker::Broker& broker, SinkManager& sinks,
                                              query::LakeReader& reader);
 

@@ -30,17 +30,19 @@ namespace {
 // Used on the executor of `parts`, except that error(), loading() and visit() are thread-safe.
 class TenantSinks {
  public:
-  // `parts` has a control plane, and must outlive the object. Its cipher is null if the node has no key.
+  // `parts.control_plane` must be set, and `parts` must outlive this object. `parts.cipher` is null if the
+  // node has no encryption key.
   explicit TenantSinks(const SupervisorParts& parts) : parts_(parts) {}
 
-  // Reconciles every 2 s. Returns after stop(), once every sink has drained.
+  // Every 2 s, starts, restarts and stops the tenants' sinks to match their definitions. Returns after
+  // stop(), once every sink has stopped.
   Task<void> run();
   void stop();
   void review_duties();
 
   // Returns the error of the last control plane read, or an empty string if it succeeded.
   std::string error() const;
-  // See SinkManager::loading().
+  // Returns true while the node has yet to find out whether the tenant has a sink, or to create it.
   bool loading(const std::string& tenant) const;
   // Visits every sink in tenant order, with the lock held.
   void visit(const std::function<void(const SinkSupervisor&)>& visitor) const;
@@ -51,16 +53,18 @@ class TenantSinks {
     std::string workspace;
     std::int64_t defined_at_us = 0;
   };
-  // A tenant runs one sink at a time. A replacement starts after its predecessor has drained.
+  // A tenant's wanted sink definition and its running sink. A tenant runs one sink at a time, so a
+  // replacement starts only after its predecessor has stopped.
   struct Slot {
     std::optional<DesiredSink> desired;
     std::unique_ptr<SinkSupervisor> unit;
-    std::int64_t built_from_us = 0;  // updated_at_us of the row that `unit` was built from
+    std::int64_t built_from_us = 0;  // update time of the definition with which the running sink was created
   };
   using DesiredSinks = std::map<std::string, DesiredSink>;
   struct Definitions {
     DesiredSinks desired;
-    bool provisional = false;  // a sink may be missing, because the status of its workspace is provisional
+    // The proxy is still starting and may not know every workspace's status, so a wanted sink may be missing.
+    bool provisional = false;
   };
 
   Task<void> reconcile();
@@ -71,8 +75,8 @@ class TenantSinks {
   std::unique_ptr<SinkSupervisor> make_unit(const DesiredSink& desired) const;
   Result<UnitSettings> settings_of(const StoredSink& sink) const;
   void set_error(std::string error);
-  // Only the executor changes the slots, so it needs the mutex just to add or remove one, or to replace its
-  // unit.
+  // Gives the sink's executor access to the map of tenants' sinks without the mutex. Only that executor
+  // changes the map, so it needs the mutex just to add or remove an entry, or to replace its sink.
   std::map<std::string, Slot>& own_slots() THREAD_SAFETY(no_thread_safety_analysis) { return slots_; }
 
   const SupervisorParts& parts_;
@@ -80,14 +84,17 @@ class TenantSinks {
   LogRateLimiter limit_;
   Interrupt interrupt_{parts_.executor};
   TaskGroup supervisors_{parts_.executor};
-  std::atomic<bool> loaded_ = false;  // definitions that are not provisional have been applied
+  // The sink definitions have been applied once, with the proxy fully started.
+  std::atomic<bool> loaded_ = false;
   mutable Mutex mutex_;
   std::string error_ GUARDED_BY(mutex_);
-  std::map<std::string, Slot> slots_ GUARDED_BY(mutex_);  // by tenant
+  std::map<std::string, Slot> slots_ GUARDED_BY(mutex_);  // each tenant's sink, by tenant id
 };
 
-constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;  // a change must take effect within 5 s
-constexpr std::int64_t kFirstReadRetryUs = 100'000;           // readers of tables wait for the first read
+// How often sink definitions are read. A change must take effect within 5 s.
+constexpr std::int64_t kReconcileIntervalUs = 2 * kSecondUs;
+// Retry interval until the sink definitions are first loaded. Short, because readers of tables wait for that.
+constexpr std::int64_t kFirstReadRetryUs = 100'000;
 constexpr std::int64_t kWarnEveryUs = 60 * kSecondUs;
 
 // A sink runs as long as both its workspace and the workspace's owner have read access.
@@ -141,7 +148,8 @@ Task<void> TenantSinks::run() {
   co_await supervisors_.join();
 }
 
-// If the read fails, the sinks keep their current configuration.
+// Reads the tenants' sink definitions from the control plane, and applies them. If the read fails, the sinks
+// keep their current configuration.
 Task<void> TenantSinks::reconcile() {
   auto definitions = co_await read();
   if (interrupt_.stopping()) co_return;
@@ -185,8 +193,8 @@ void TenantSinks::add_row(const SinkRow& row, DesiredSinks& desired) {
   const bool reserved = sink->tenant == kDefaultTenant || sink->tenant == broker::kProxyTenant;
   if (reserved || !sink->enabled || !may_run(row.workspace_status)) return;
   const std::string tenant = sink->tenant;
-  // `updated_at_us` is the wall clock of the node that received the definition. That clock may be ahead of
-  // log time, so the time of the row limits it.
+  // `updated_at_us` is the wall clock of the node that received the sink's definition. That clock may be
+  // ahead of log time, so it is limited to the log time at which the KV row was written.
   const std::int64_t defined_at_us = std::min(sink->updated_at_us, row.stored_at_us);
 
   // A tenant has at most one sink. If several workspaces define one, the lowest workspace id wins.
@@ -238,7 +246,8 @@ Task<void> TenantSinks::supervise(std::string tenant) {
     next.reset();
     co_await slot.unit->run();
   }
-  if (interrupt_.stopping()) co_return;  // it stays in the status as stopped
+  // At shutdown the tenant's sink is not removed, so that the status shows it as stopped.
+  if (interrupt_.stopping()) co_return;
 
   std::unique_ptr<SinkSupervisor> last;
   {
@@ -274,7 +283,8 @@ Result<UnitSettings> TenantSinks::settings_of(const StoredSink& sink) const {
     return Error{Errc::invalid,
                  "the secret key of the sink was not encrypted with the QUEEN_ENCRYPTION_KEY of this node"};
 
-  // The S3 client registers the secret too, but a sink with an invalid document never creates a client.
+  // Registers the secret key to be wiped from core dumps. The S3 client does so too, but a sink with
+  // invalid settings never creates a client.
   register_transient_secret(*secret);
   if (!password->empty()) register_transient_secret(*password);
   auto settings = read_tenant_document({.tenant = sink.tenant,
@@ -433,8 +443,8 @@ class Manager final : public SinkManager {
   TaskGroup units_;
   std::unique_ptr<SinkSupervisor> environment_;
   std::unique_ptr<TenantSinks> tenants_;
-  bool running_ = false;            // on the executor
-  UniqueFunction<void()> drained_;  // on the executor
+  bool running_ = false;            // some sink has started and not yet stopped; used only on the executor
+  UniqueFunction<void()> drained_;  // the callback of drain(); used only on the executor
   std::atomic<const char*> phase_ = "starting";
 };
 

@@ -19,18 +19,20 @@ namespace queen::sink {
 class TenantLake;
 struct SinkStatus;
 
-// Thread-safe. All work runs on the executor, which must outlive the manager, as must the random source.
-// Destroy the manager only after drain() has called back and the executor has stopped, because a drain that
-// times out leaves work queued.
+// Runs all S3 sinks of a node. Thread-safe. All work runs on the executor, which must outlive the manager, as
+// must the random source. Destroy the manager only after drain() has called back and the executor has
+// stopped, because a drain that times out leaves work queued.
 class SinkManager {
  public:
   virtual ~SinkManager() = default;
   // Starts the sinks asynchronously. Call it once.
   virtual void start() = 0;
-  // Starts and stops sinks according to SinkParts::duty. One that stops drains, and then destroys its port.
+  // Starts and stops tenants' sinks according to this node's role for each tenant (SinkParts::duty). A sink
+  // that stops first releases its leases, and then destroys its interface to the broker.
   virtual void review_duties() = 0;
-  // Commits in-progress, old or large windows and releases the leases. Calls `done` on the executor when
-  // finished, or after QUEEN_S3_SHUTDOWN_GRACE_MS. Call it once.
+  // Stops the sinks for a shutdown. They finish uploads in progress, commit buffered records that are old or
+  // many, and release their leases. Calls `done` on the executor when finished, or after
+  // QUEEN_S3_SHUTDOWN_GRACE_MS. Call it once.
   virtual void drain(UniqueFunction<void()> done) = 0;
   // Returns the `s3` JSON object of the status response. It contains no credentials.
   virtual std::string status_json() const = 0;
@@ -45,11 +47,13 @@ class SinkManager {
   // Returns true while the node has yet to find out whether the tenant has a sink, or to create it. Once it
   // returns false, a null result of lake() means that there is none.
   virtual bool loading(std::string_view tenant) const = 0;
-  // Returns null if the tenant has no sink, or one whose settings are invalid.
+  // Returns what readers need to access the tenant's lake. Null if the tenant has no sink, or one whose
+  // settings are invalid.
   virtual std::shared_ptr<TenantLake> lake(std::string_view tenant) const = 0;
 };
 
-// With QUEEN_S3_START=new, the time of this call is the sink's first start unless one is stored already.
+// Creates the manager of a node's sinks. With QUEEN_S3_START=new, queues that are created after this call are
+// copied from their beginning, unless an earlier first start of the sink is stored already.
 std::unique_ptr<SinkManager> make_sink(SinkSettings settings, SinkParts parts, Executor& executor,
                                        Random& random, Logger log, std::string version);
 

@@ -28,7 +28,8 @@
 namespace queen::sink {
 namespace {
 
-// Adds the key of each partition's object under layout per-partition. `offsets` are in the order of a window.
+// Adds to `keys` the key of the object that each partition in `offsets` gets if every partition has its own
+// object. A partition's ranges in `offsets` must be in the order of the log.
 void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange> offsets,
                         const std::function<std::string(const PartitionRun*)>& key_of) {
   std::map<std::string_view, PartitionRun> runs;
@@ -38,8 +39,8 @@ void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange
   for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
 }
 
-// Returns the keys that earlier attempts at a window may have written: those that follow from the offsets in
-// its intent, and those that follow from the records which the log has now.
+// Returns the object keys that interrupted attempts to upload a window may have written: those for the
+// offsets that were announced before the first attempt, and those for the records which the log has now.
 std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec) {
   const auto key_of = [&](const PartitionRun* run) {
     return data_key(spec.path, spec.align, action.redo->bounds, lake::extension(spec.format.kind), run);
@@ -53,8 +54,8 @@ std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec
   return keys;
 }
 
-// Lists the objects of the window that `action` redoes. If the bucket cannot be listed, checks the keys that
-// the intent and the log imply.
+// Returns the keys of the data objects that interrupted attempts to upload this window have left in the
+// bucket. If the bucket cannot be listed, it sends a HEAD for each key that they may have used.
 Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueContext& context, Lease& lease,
                                                                        const UploadAction& action,
                                                                        const ObjectSpec& spec) {
@@ -72,7 +73,8 @@ Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueCont
   co_return found;
 }
 
-// Adds the objects kept from an earlier attempt, and leaves in `lost` only the records that are in no object.
+// Adds the objects that are kept from an interrupted upload to the window's manifest, and leaves in
+// `manifest.lost` only the records that are in no object.
 void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
                          const std::map<std::string, StoredObject>& kept) {
   OffsetRanges present;
@@ -91,14 +93,15 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   for (const OffsetRange& range : present) partitions.insert(range.partition);
   manifest.partitions = partitions.size();
 
-  // The log does not show which records of the window are missing before a partition's start, or from a
-  // deleted partition. So any offset that the intent lists and no object has is added as lost.
+  // Once records have been removed or their partition deleted, the log no longer shows which of them belonged
+  // to this window. So any offset that was announced before the first upload and that no object has is added
+  // as lost.
   append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
 }
 
-// An intent may list offsets that were erased before its redo. They are not lost, so this removes them from
-// `manifest.lost`. Returns how many of them were records of the first attempt, as opposed to offsets that it
-// already had as lost, in `lost_before`.
+// Removes deliberately erased offsets from `manifest.lost` when an interrupted upload is repeated, because
+// they are not lost. Returns how many of them were records of the first attempt, as opposed to offsets that
+// it had already found lost (`lost_before`).
 std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
                             const OffsetRanges& lost_before) {
   const std::uint64_t missing = count_of(subtract(manifest.lost, lost_before));
@@ -110,9 +113,9 @@ std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
   return missing - count_of(subtract(manifest.lost, lost_before));
 }
 
-// Returns a stored object that lacks records which `plan` has for it, or null if there is none. Once a window
-// is closed, the log can lose its records but not gain any. So such an object was written from a later state
-// of the data directory.
+// Returns an object from an interrupted upload that lacks records which the log has for it (in `plan`), or
+// null if there is none. Once a window is closed, the log can lose its records but not gain any. So such an
+// object was written from a later state of the data directory.
 const StoredObject* find_shorter_object(const WindowPlan& plan,
                                         const std::map<std::string, StoredObject>& stored) {
   OffsetRanges present;
@@ -124,8 +127,8 @@ const StoredObject* find_shorter_object(const WindowPlan& plan,
   return nullptr;
 }
 
-// Returns the typed columns of the KV row in `read`, if they can follow `current`. A missing row stands for
-// no columns.
+// Parses the user-defined columns in the KV row in `read`, and fails unless they are a valid schema evolution
+// of `current`. A missing row stands for no columns.
 Result<lake::Columns> accept_columns(const machine::KvOpOutcome& read, const lake::Columns& current) {
   auto wanted = read.row ? parse_columns_document(read.row->value) : lake::Columns();
   if (!wanted) return wanted;
@@ -139,8 +142,9 @@ void set_columns_warning(QueueContext& context, std::string warning) {
   context.row.columns_warning = std::move(warning);
 }
 
-// Returns the columns of the queue's columns document if it is valid and can follow `current`. Otherwise
-// returns `current`, and says why in the queue's status. Retries transient errors.
+// Returns the user-defined columns for the next window: those that the user has stored in the KV store, if
+// they are a valid schema evolution of `current`. Otherwise returns `current`, and says why in the queue's
+// status. Retries transient errors.
 Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
                                                           lake::Columns current) {
   const std::string key = columns_key(context.queue);
@@ -184,7 +188,8 @@ void CommitSequence::restored(const Restored& restored) {
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
-    lost_.ranges = subtract(lost_.ranges, redo_lost_);  // commit() accounts for these
+    // commit() accounts for the lost offsets of the window whose upload is being repeated.
+    lost_.ranges = subtract(lost_.ranges, redo_lost_);
   }
 }
 
@@ -209,8 +214,8 @@ std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent
                  fmt::format("the intent {} cannot be redone by this build: {}", key, format.error().what)};
 }
 
-// Writes one row, and atomically `also`, under the lease, retrying transient errors. Stores the row's new
-// version in `version`, unless that is null.
+// Writes one KV row, and atomically `also`, on condition that this node still holds the queue's lease.
+// Retries transient errors. Stores the row's new version in `version`, unless that is null.
 Task<std::optional<RunStop>> CommitSequence::fenced_put(const char* what, std::string key, std::string value,
                                                         std::optional<std::uint64_t> expect,
                                                         std::uint64_t* version,
@@ -278,8 +283,8 @@ Task<std::optional<RunStop>> CommitSequence::write_unknown_loss(OffsetRanges ran
   co_return std::nullopt;
 }
 
-// Returns the stored count, raised so that it covers at least `uncommitted` losses that are in no manifest
-// yet.
+// Returns the queue's stored count of lost records, raised so that it includes at least `uncommitted` records
+// that no manifest reports as lost yet.
 LossCount CommitSequence::loss_count_with(std::uint64_t uncommitted) const {
   const std::uint64_t added = uncommitted - std::min(uncommitted, lost_.uncommitted);
   return {.queue = lost_.queue,
@@ -293,7 +298,8 @@ void CommitSequence::loss_count_stored(LossCount count) {
   SinkContext& sink = context_.sink;
   const std::uint64_t records = count.records - lost_.records;
   const std::string stored = encode(count);
-  lost_ = parse_loss_count(stored).value_or(std::move(count));  // without the ranges that did not fit
+  // Keeps the loss count as it was stored, that is, without the offset ranges that did not fit in the KV row.
+  lost_ = parse_loss_count(stored).value_or(std::move(count));
   sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), stored);
 
   if (records == 0) return;
@@ -302,9 +308,9 @@ void CommitSequence::loss_count_stored(LossCount count) {
     context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
-// If offsets that an earlier run counted as lost have been erased since, this run does not find them again.
-// They stay in the total, but leave `lost_.uncommitted`. Otherwise a new loss would seem to be counted
-// already.
+// Offsets that were counted as lost before a restart, and have been erased since, are not found again. They
+// stay in the total, but this takes them out of `lost_.uncommitted`, the losses that no manifest reports yet.
+// Otherwise a new loss would seem to be counted already.
 void CommitSequence::forget_erased_losses(const WindowEngine& engine) {
   if (lost_.uncommitted == 0) lost_.ranges.clear();
   OffsetRanges erased = lost_.ranges;
@@ -330,15 +336,17 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   co_return std::nullopt;
 }
 
-// Returns how many records the window of `manifest` has lost. An intent with many partitions does not list
-// all its offsets, so a redo may lack more records than the lost ranges of its manifest name.
+// Returns how many records the window of `manifest` has lost. With many partitions, not all offsets are
+// stored before the upload, so a repeated upload may lack more records than the lost ranges of its manifest
+// name.
 std::uint64_t CommitSequence::lost_in(const Manifest& manifest) const {
   return std::max(count_of(manifest.lost), redo_records_ - std::min(redo_records_, manifest.records));
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
-  // The row at baseline_key() is written last, because it marks the baseline as complete. The keys of the
-  // other rows contain the time, so that those of an interrupted attempt do not conflict with them.
+  // The baseline (each old partition's first offset for the lake) may need several KV rows. The row at
+  // baseline_key() is written last, because it marks the baseline as complete. The keys of the other rows
+  // contain the time, so that those of an interrupted attempt do not conflict with them.
   const std::int64_t attempt = context_.sink.executor.clock().wall_us();
   while (baseline.size() > kBaselinePageEntries) {
     Baseline page;
@@ -393,8 +401,8 @@ Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
   return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_);
 }
 
-// Returns the window's manifest, with the objects that a redo keeps but without those that are yet to be
-// built.
+// Returns the window's manifest with the objects that are kept from an interrupted upload, but without those
+// that are yet to be built.
 Manifest CommitSequence::manifest_before_upload(const UploadAction& action, const Upload& upload) {
   const SinkContext& sink = context_.sink;
   const WindowFormat& format = upload.spec.format;
@@ -410,15 +418,17 @@ Manifest CommitSequence::manifest_before_upload(const UploadAction& action, cons
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
   WindowFormat& format = upload.spec.format;
-  // The intent need not record `message_columns`, because a redo derives the same value. It has the same
-  // pointer, and either the same records or the stored objects of the first attempt.
+  // Decides whether the objects get columns for keys, headers and binary values. That need not be stored
+  // before the upload, because a repeated upload derives the same value: it has the same previous commit, and
+  // either the same records or the objects of the first attempt.
   format.message_columns =
       pointer_.message_columns || needs_message_columns(*action.plan) ||
       std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
   Manifest manifest = manifest_before_upload(action, upload);
 
-  // The next owner may put any stored object into its manifest, so an object is overwritten only by an
-  // attempt that writes the bytes which the intent calls for. Any other attempt ends the run instead.
+  // The queue's next owner may put any object that it finds into its manifest. So an existing object is
+  // overwritten only by an attempt that writes the same bytes as the window's first attempt. Any other
+  // attempt stops instead.
   const IfExists if_exists =
       !action.redo || repeats_objects(action) ? IfExists::overwrite_as_owner : IfExists::end_run;
   const std::uint64_t exempt_bytes = upload.exempt_bytes(*action.plan);
@@ -431,7 +441,9 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     const auto build = [&] {
       auto object =
           build_object(*action.plan, index, upload.spec, upload.decoder ? &*upload.decoder : nullptr);
-      if (index + 1 == count) action.plan.reset();  // on the builder, because freeing is slow too
+      // Frees the window's records after its last object. That is slow, so it is done here on the encoding
+      // thread.
+      if (index + 1 == count) action.plan.reset();
       return object;
     };
     auto built = co_await on_builder(context_.sink, build);
@@ -479,7 +491,8 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
   co_return std::nullopt;
 }
 
-// Adds jitter, because every queue on every node closes a window at an alignment boundary.
+// Waits a random time before uploading a window that ends on a full hour or day, because every queue on every
+// node closes a window then.
 Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
   const Align align = context_.sink.unit.align;
   const std::int64_t end = action.plan->bounds.t_end;
@@ -507,17 +520,17 @@ Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAct
   co_return std::nullopt;
 }
 
-// Returns whether a redo writes the same keys and bytes as every earlier attempt: all were made by this
-// build, and the log still has all the records.
+// Returns whether repeating an interrupted upload writes the same keys and bytes as every earlier attempt. It
+// does if all were made by this build of Queen, and the log still has all the records.
 bool CommitSequence::repeats_objects(const UploadAction& action) const {
   const Intent& intent = *action.redo;
   return !intent.details.other_writer && action.plan->records >= intent.details.records &&
          intent.writer == lake::writer_string(format_of(intent)->kind, context_.sink.version);
 }
 
-// A PUT of an earlier attempt may still reach the bucket. That is harmless only if this attempt writes the
-// same objects and neither attempt reports a loss. In any other case, this waits until such requests must
-// have ended, so that the redo sees their results.
+// When an interrupted upload is repeated, a PUT of an earlier attempt may still reach the bucket. That is
+// harmless only if this attempt writes the same objects and neither attempt reports lost records. In any
+// other case, this waits until such requests must have ended, so that it sees their results.
 Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const UploadAction& action) {
   if (repeats_objects(action) && action.plan->lost.empty()) {
     const OffsetRanges& first = action.redo->details.offsets;
@@ -536,8 +549,9 @@ Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const Upl
   co_return std::nullopt;
 }
 
-// Takes the format and the place of the objects from the intent, and decides which stored objects stay. A
-// redo overwrites those of an earlier attempt only if it produces the same keys and bytes.
+// Prepares to repeat an interrupted upload. Takes the format and key prefix from the intent, the KV row that
+// announced the upload, and decides which objects in the bucket stay. They are overwritten only if this
+// attempt produces the same keys and bytes.
 Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& action, Upload& upload) {
   INVARIANT(action.redo.has_value(), "window {} is redone without an intent", action.plan->bounds.k);
   const Intent& intent = *action.redo;
@@ -556,7 +570,8 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
         "another broker left it without a manifest, and it lacks records of this log; remove it");
   }
 
-  // A redo that repeats all objects does not need the stored ones, and replaces any that are unreadable.
+  // An attempt that produces the same objects as the interrupted upload does not need those in the bucket,
+  // and replaces any that are unreadable.
   if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
     upload.kept.clear();
     co_return std::nullopt;
@@ -566,9 +581,9 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
   if (intent.writer == lake::writer_string(spec.format.kind, context_.sink.version)) co_return std::nullopt;
 
-  // The intent now records that another build has written objects. Without that, a later redo by the intent's
-  // own build would not wait for the PUTs of this build, which could replace a committed object with other
-  // bytes.
+  // Records in the intent (the KV row that announced the upload) that a second build of Queen is writing this
+  // window. Without that, a later attempt by the first build would not wait for the PUTs of this one, which
+  // could replace a committed object with other bytes.
   Intent marked = intent;
   marked.details.other_writer = true;
   co_return co_await store_intent(encode(marked));
@@ -584,8 +599,8 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   Upload upload;
   upload.spec = {format_, context_.path, context_.sink.unit.align, context_.sink.version};
 
-  // The records count against the budget until the last object is built, so that an unresponsive bucket
-  // cannot exhaust memory.
+  // The window's records count against the memory budget until its last object is built, so that an
+  // unresponsive bucket cannot exhaust memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
   co_await delay_at_boundary(action);
 
@@ -650,12 +665,14 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   if (stop) co_return stop;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
 
-  // Offsets that the intent had as lost and that were erased before the redo are in no manifest. They must
-  // leave `lost_.uncommitted`, or a new loss would seem to be counted already.
+  // Offsets that the window's first attempt found lost, and that were erased before this attempt, are in no
+  // manifest. They must leave `lost_.uncommitted`, the count of losses that no manifest reports yet, or a new
+  // loss would seem to be counted already.
   const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
   lost_.uncommitted -= std::min(lost_.uncommitted, erased);
 
-  // The loss count is written with the pointer, because the losses of this window stop being uncommitted.
+  // The KV row that counts lost records is written atomically with the commit, because from then on a
+  // committed manifest reports this window's losses.
   std::optional<LossCount> lost;
   if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
     lost = loss_count_with(records);
@@ -666,9 +683,10 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   co_return co_await write_pointer(std::move(next), std::move(lost));
 }
 
-// Every file that a maintenance window refers to is in the bucket before its intent is stored, and every
-// attempt writes the same manifest. So a redo need not wait for earlier PUTs. The intent is never abandoned,
-// because a late PUT of its manifest could then replace the manifest of another window with the same number.
+// Every file that a maintenance commit refers to is in the bucket before its intent (the KV row that
+// announces it) is stored, and every attempt writes the same manifest. So a repeated attempt need not wait
+// for earlier PUTs. A stored intent is always carried out, because a late PUT of its manifest could otherwise
+// replace the manifest of another window with the same number.
 Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceIntent intent, Redo redo) {
   INVARIANT(!finished_, "maintenance window {} replaces an uploaded window", intent.k);
   std::optional<RunStop> stop;
@@ -707,7 +725,8 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   stop = co_await check_bucket_not_behind(context_, lease_, pointer_);
   if (stop) co_return stop;
 
-  // The next owner uses the count of uncommitted losses only if it has the number of the last window.
+  // The count of losses that no manifest reports yet is stored again with this window's number, because the
+  // queue's next owner trusts it only if it has the number of the last window.
   std::optional<LossCount> carried;
   if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
   co_return co_await write_pointer(std::move(next), std::move(carried));
@@ -732,8 +751,8 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
 
 Task<std::optional<RunStop>> CommitSequence::maintain_table(LastStep last) {
   if (context_.sink.unit.table != TableFormat::iceberg || pointer_.k == 0) co_return std::nullopt;
-  // A queue that does not exist starts a run every few seconds. Those runs do not load its table once the
-  // table and its version hint are up to date.
+  // A queue that does not exist is recovered and examined again every few seconds. Its Iceberg table is not
+  // loaded each time, once the table and its version-hint.text are up to date.
   const bool current =
       context_.hinted_table == pointer_.table && iceberg::snapshot_of(pointer_.table) == pointer_.k;
   if (context_.absent && current) co_return std::nullopt;
@@ -794,7 +813,8 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
   if (checkpoint_k_ == checkpoint.k) checkpoint_k_.reset();
   const std::uint64_t k = checkpoint.k, parts_from_k = checkpoint.parts_from_k();
 
-  // The new parts go first, so that a stored checkpoint never names a part that is missing.
+  // The checkpoint's new part objects are uploaded first, so that a stored checkpoint never names a part that
+  // is missing.
   bool stored = true;
   for (const CheckpointPart& part : checkpoint.parts) {
     if (!stored || !part.changes) continue;

@@ -1,19 +1,28 @@
 // Commits the windows of a queue, so that each record reaches the lake exactly once.
 //
-// A window has a number k and an interval of log time, which does not overlap that of the window before. It
-// is closed only when no further record can appear in the interval, so its bounds determine its records. The
-// bucket has no transactions, so the decisions are made in two rows of the broker's KV store:
+// A window has a number k and an interval of log time. It begins where window k - 1 ends, or later only by
+// hours or days that have no records, so each record from the sink's start on belongs to exactly one window.
+// Log time increases with every entry, also across a change of leader, which continues from the last applied
+// timestamp. So no new record can appear before the time of the last entry that this node has applied, the
+// *safe time*. A window is closed only when the safe time has reached its end and every partition has been
+// read up to that end. Its bounds therefore determine its records.
+//
+// The bucket has no transactions, so the decisions are made in two rows of the broker's KV store:
 //
 //   1. intent          KV      window k has these bounds and this format
 //   2. data objects    bucket  their keys and bytes follow from the intent and the log
 //   3. manifest        bucket  lists the objects, and shows that all of them were uploaded
 //   4. table metadata  bucket  named by its hash; no reader finds it before step 5
-//   5. commit pointer  KV      the lake ends with window k
+//   5. commit pointer  KV      the lake ends with window k, and its table is the one from step 4
 //   6. checkpoint      bucket  optional; saves the next owner from rereading the log
 //
 // The rule is that nothing of a window is uploaded before its intent is stored, and that a stored intent is
 // carried out before any other window begins. A maintenance window, which adds no records, differs: its files
 // are uploaded first, and its intent refers to them (see commit_maintenance()).
+//
+// Readers. The broker's Iceberg catalog reads the location of the table metadata from the pointer, so step 5
+// publishes the window and its snapshot together. Afterwards the location is copied to a hint file in the
+// bucket, and to Glue if that is configured; those may lag, but never name an uncommitted snapshot.
 //
 // Crashes. Before step 1 the bucket has nothing of the window, and the next owner may choose any bounds.
 // After step 5 it begins at the pointer's end, and drops older records that it rereads. In between, it finds
@@ -22,13 +31,22 @@
 // upload of [100, 200) could be followed by a window [100, 230) under another key, and the bucket would have
 // the records of [100, 200) twice.
 //
+// Retention. If the queue has the option retentionSinkHold, or the lake is a local directory, retention keeps
+// every record after the pointer's end, for up to a week by default. Records can still leave the log
+// uncopied: without that hold, after its time limit, through maxWaitTimeSeconds, or when their queue is
+// deleted. A manifest then lists their offsets as lost (loss_check.h).
+//
 // Former owners. A node may go on after its lease has passed to another. Both rows are written only together
 // with a check of the lease's version (ownership/lease.h), so that node can neither store an intent nor move
 // the pointer. Its PUTs cannot be checked in this way, but they all belong to a stored intent, and so carry
-// what the next owner writes to the same keys. A redo produces other bytes only if it is made by another
-// build, or if the log has lost records since. It then waits QUEEN_S3_REDO_WAIT_MS for the earlier PUTs to
-// end, which an owner sends only while its lease is valid. After that it keeps the objects that it finds,
-// adds the others, and lists the records that are in none as lost.
+// what the next owner writes to the same keys.
+//
+// A redo produces other bytes only if it is made by another build, or if the log has lost records since. It
+// then waits QUEEN_S3_REDO_WAIT_MS, on the assumption that by then every earlier PUT has ended; an owner
+// sends them only while its lease is valid. After that it downloads the objects that it finds, decodes them
+// to learn their offsets, and keeps them. It adds the other objects, and lists the records that are in none
+// as lost. A PUT that comes even later cannot replace an object if the store supports conditional writes, but
+// it can add one that no manifest lists.
 //
 // Restores. The two rows are in the same log as the records, so a backup brings back an old pointer, and
 // window k + 1 would be written a second time with other bounds. Therefore a new owner writes nothing if the
@@ -57,8 +75,9 @@
 
 namespace queen::sink {
 
-// Belongs to one run of a queue. Call it on the sink's executor, one step at a time. Each step retries
-// transient errors, and returns a RunStop if the run must end.
+// Uploads and commits one queue's windows of records, from the claim of the queue's lease until its release.
+// Call it on the sink's executor, one method at a time. Each retries transient errors, and returns a RunStop
+// if work on the queue must end.
 class CommitSequence {
  public:
   CommitSequence(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
@@ -68,68 +87,76 @@ class CommitSequence {
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
   Task<std::optional<RunStop>> write_skipped(std::uint64_t records);
-  // Clears Committed::unreported_from.
+  // Clears the note in the queue's commit row that, after a restore, some lost records may not be reported in
+  // a manifest yet (Committed::unreported_from).
   Task<std::optional<RunStop>> end_continuation();
   Task<std::optional<RunStop>> write_baseline(Baseline baseline);
-  // Logs and stores ranges that may be lost, replacing the queue's earlier report. `ranges` is not empty.
+  // Logs offset ranges that may be missing from the lake, and stores them in the KV store in place of the
+  // queue's earlier report. `ranges` is not empty.
   Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);
-  // Adds the losses that the engine has found since the last commit to the queue's stored total. Those that
-  // an earlier run has counted are left out, so that a loss which is found again counts once.
+  // Adds the lost records that `engine` has found since the last commit to the queue's total in the KV store.
+  // Those that were counted before a restart or takeover are left out, so that a loss which is found again
+  // counts once.
   Task<std::optional<RunStop>> count_lost(const WindowEngine& engine);
-  // Lowers the number of losses that are counted but in no manifest to `uncommitted`, the number that this
-  // run has found. The excess would otherwise be taken for a later loss, which would not be counted. Call it
-  // once this run has examined every partition.
+  // Lowers the number of lost records that are counted but in no manifest yet to `uncommitted`, the number
+  // that this node has found since it took the queue. The excess would otherwise be taken for a later loss,
+  // which would not be counted. Call it once every partition has been examined.
   void limit_uncommitted_lost(std::uint64_t uncommitted) {
     lost_.uncommitted = std::min(lost_.uncommitted, uncommitted);
   }
 
   Task<std::optional<RunStop>> write_intent(IntentAction action);
-  // Builds and uploads the window. Sets `adopted` if it found and used an earlier finished upload instead.
+  // Encodes and uploads the window's data objects and manifest. Sets `adopted` if it found that an earlier
+  // attempt had finished the upload, and used that instead.
   Task<std::optional<RunStop>> upload(UploadAction action, bool& adopted);
   Task<std::optional<RunStop>> commit(CommitAction action);
-  // Updates metrics and logs the window. Call it after WindowEngine::on_committed().
+  // Updates the metrics and writes a log line for the window that was just committed. Call it after
+  // WindowEngine::on_committed().
   void committed(const EngineStatus& status);
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
 
-  // Returns whether the last committed window has a checkpoint.
+  // Returns whether the partitions' read offsets as of the last committed window are saved in the bucket.
   bool checkpointed() const { return checkpoint_k_ == pointer_.k; }
 
-  // Call it after each step. Updates the table's version hint, and adopts windows that the table lacks: a few
-  // at a time, or all of them if the run is about to end.
+  // Call maintain_table() after each step of copying the queue. It updates the Iceberg table's
+  // version-hint.text, and adds committed windows that the table lacks: a few at a time, or all of them with
+  // LastStep::yes.
   enum class LastStep : bool { no, yes };
   Task<std::optional<RunStop>> maintain_table(LastStep last);
 
-  // Commits a maintenance window, between two ordinary ones. With Redo::yes, an earlier run has stored the
-  // intent.
+  // commit_maintenance() commits a merge, expiry or other change of the table's files, between two windows of
+  // records. With Redo::yes it finishes a commit whose announcement, `intent`, is already in the KV store.
   enum class Redo : bool { no, yes };
   Task<std::optional<RunStop>> commit_maintenance(MaintenanceIntent intent, Redo redo);
   const Committed& pointer() const { return pointer_; }
 
   // Aborts the process if QUEEN_S3_CRASH_AT selects `point`. Returns true if a test's crash hook returned.
   bool maybe_crash(CrashPoint point);
-  // Returns an error if this build cannot write the intent's format.
+  // Returns an error if this build of Queen cannot write the file format of the interrupted upload that
+  // `intent` announced.
   std::optional<RunStop> check_redo_supported(const Intent& intent) const;
 
  private:
   Task<bool> put_checkpoint(std::string key, Checkpoint checkpoint);
 
-  // An upload that is complete in the bucket.
+  // A window whose data objects and manifest are all in the bucket, but which is not yet committed.
   struct Finished {
-    std::string key;  // of the manifest
+    std::string key;  // bucket key of the window's manifest
     Manifest manifest;
   };
 
   // How one window is written.
   struct Upload {
     ObjectSpec spec;
-    // Objects of an earlier attempt that stay as they are, by partition; the key is empty for layout
-    // `merged`.
+    // Objects from an interrupted upload that stay as they are, by partition name. The name is empty if one
+    // object has all partitions.
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
     std::optional<ValueDecoder> decoder;
 
-    // How many bytes of a built object are not charged to the memory budget. An object is exempt only if it
-    // occupies one of the node's shared slots. What decoding has added to its records is never exempt.
+    // Returns how many bytes of an encoded object are not charged to the memory budget. An object is exempt
+    // only if it occupies one of the node's shared upload slots. The JSON that was decoded from binary values
+    // is never exempt.
     std::uint64_t exempt_bytes(const WindowPlan& plan) const {
       if (reserved_slot) return 0;
       return decoder ? plan.weight : UINT64_MAX;
@@ -162,17 +189,20 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  // The objects of `finished_` that were written first: those that a redo kept, and the first new one. See
-  // check_before_commit().
+  // The objects of the uploaded window that were written first: those kept from an interrupted attempt, and
+  // the first new one. Before the commit they are checked to be still in the bucket.
   std::vector<ManifestObject> first_uploads_;
-  Committed pointer_;  // as stored; `k` is 0 if there is none
+  Committed pointer_;  // the stored KV row of the queue's last commit; `k` is 0 if there is none
   LossCount lost_;
-  WindowFormat format_;                  // of the last intent that this run wrote
-  std::optional<ValueDecoder> decoder_;  // for the same intent, until its upload
+  WindowFormat format_;  // file format of the window that this object last announced for upload
+  // Decodes the binary values of the window that was last announced; held until its upload.
+  std::optional<ValueDecoder> decoder_;
   TableWriter table_{context_, lease_};
-  std::int64_t restored_at_us_ = 0;  // monotonic
-  OffsetRanges redo_lost_;           // the lost ranges in the intent of the window being redone
-  std::uint64_t redo_records_ = 0;   // record count of the first attempt at the window being redone
+  std::int64_t restored_at_us_ = 0;  // monotonic time at which this node recovered the queue's state
+  // If an interrupted upload is being repeated, the offsets that its first attempt had found lost.
+  OffsetRanges redo_lost_;
+  // If an interrupted upload is being repeated, the number of records in its first attempt.
+  std::uint64_t redo_records_ = 0;
   std::optional<std::uint64_t> checkpoint_k_;
 };
 

@@ -15,7 +15,8 @@
 namespace queen::sink {
 namespace {
 
-// Parses `w-<k>-<tStart>-<tEnd>` at the start of an object's name. A number that is missing reads as 0.
+// Parses a window's number and time bounds from the start of a data object's name, `w-<k>-<tStart>-<tEnd>`. A
+// number that is missing reads as 0.
 WindowBounds bounds_in_key(std::string_view key) {
   key.remove_prefix(key.rfind('/') + 1);
   const auto next = [&key](auto& number) {
@@ -29,9 +30,10 @@ WindowBounds bounds_in_key(std::string_view key) {
   return bounds;
 }
 
-// A user has set the typed columns `wanted` as the successor of `seen`, while the lake had gone on to
-// `current`. Returns `wanted` as a successor of `current`. The columns that the lake added meanwhile are
-// kept, because the user did not know them and so did not mean to drop them.
+// After a restore from a backup, a user has changed the table's columns from `seen` to `wanted`, while the
+// lake had already gone on to `current`. Returns `wanted` as a schema evolution of `current`. The columns
+// that the lake added meanwhile are kept, because the user did not know them and so did not mean to drop
+// them.
 Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& seen,
                                      const lake::Columns& current) {
   for (std::size_t i = 0; i < current.size(); ++i) {
@@ -43,7 +45,8 @@ Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& 
   }
 
   const auto next = lake::evolve_columns(current, std::move(wanted));
-  return next ? parse_columns_document(encode_columns_document(*next)) : next;  // checks the limits
+  // Encoding the columns and parsing them again checks their size limits.
+  return next ? parse_columns_document(encode_columns_document(*next)) : next;
 }
 
 class Continuation {
@@ -58,11 +61,11 @@ class Continuation {
     if (!stop && is_ahead) stop = co_await rewrite_state();
     if (stop && stop->state != QueueState::failed) co_return stop;
 
-    // The operator's request is deleted even if it fails, so that it is not retried and the queue's status
-    // shows the reason.
+    // The operator's request to continue the lake is deleted even if it fails, so that it is not retried and
+    // the queue's status shows the reason.
     if (stop) {
       ops_.clear();
-      stop->continuable = true;  // so that the next request is noticed at once
+      stop->continuable = true;  // so that the operator's next request is noticed at once
     }
     ops_.push_back(kv_delete(continue_key(unit().sink, context_.queue), std::nullopt));
     const auto written = co_await lease_.write_fenced(std::move(ops_));
@@ -81,7 +84,8 @@ class Continuation {
   const UnitSettings& unit() const { return context_.sink.unit; }
   bool has_newer_windows() const { return pointer_.k > old_.k; }
 
-  // The first phase finds where the lake ends, and sets `pointer_` and `unfinished_`.
+  // The first phase of continuing a lake after a restore finds the last window in the bucket (`pointer_`),
+  // and any incomplete upload after it (`unfinished_`).
 
   Task<std::optional<RunStop>> find_end_of_lake() {
     auto stop = co_await find_last_window();
@@ -116,8 +120,8 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Copies the lake's newest manifest into the pointer. A manifest is written after its objects, so its
-  // window is complete even if the other broker never committed it.
+  // Fills in the queue's new commit row from the newest manifest in the bucket. A manifest is written after
+  // its objects, so its window is complete even if the broker that wrote it never committed it.
   Task<std::optional<RunStop>> read_last_window() {
     const std::string key = manifest_key(context_.path, pointer_.k);
     const auto last = co_await read_manifest(context_, lease_, key);
@@ -141,8 +145,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Sets `expired_before` and `maintained_k` from the lake's inventory. The maintenance window that committed
-  // an inventory is the first window whose manifest names it.
+  // Sets `expired_before` and `maintained_k` of the queue's new commit row from the lake's inventory (its
+  // list of live files). `maintained_k` is the number of the first window whose manifest names that
+  // inventory.
   Task<std::optional<RunStop>> read_maintenance() {
     if (pointer_.inventory.empty()) co_return std::nullopt;
     const auto inventory = co_await read_inventory(context_, lease_, pointer_.inventory);
@@ -159,8 +164,8 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Takes the pointer's table from the version hint. The hint may be out of date, but TableWriter checks the
-  // table when it loads it, and adds the windows that it lacks.
+  // Takes the location of the Iceberg table's metadata from version-hint.text in the bucket. That file may be
+  // out of date, but TableWriter checks the table when it loads it, and adds the windows that it lacks.
   Task<std::optional<RunStop>> read_hint() {
     constexpr std::uint64_t kVersionHintBytesMax = 1024;
     const std::string table = table_key(context_.path), key = iceberg::version_hint_of(table);
@@ -174,8 +179,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // The other broker may have stopped during an upload, and left objects without a manifest. This makes up an
-  // intent for their window, marked with `other_writer`, so that its redo keeps those objects.
+  // The broker that last wrote the lake may have stopped during an upload, and left objects without a
+  // manifest. This makes up an intent (the KV row that announces an upload) for their window. It is marked
+  // with `other_writer`, so that the sink keeps those objects when it finishes the upload.
   Task<std::optional<RunStop>> find_unfinished_window() {
     const auto key = co_await find_later_object(context_, lease_, pointer_.k + 1, pointer_.t_end);
     if (!key) co_return key.error();
@@ -221,7 +227,8 @@ class Continuation {
         "restore`, so records could be in it twice. Set another QUEEN_S3_PREFIX"};
   }
 
-  // The second phase compares the log with the windows that are taken over.
+  // The second phase of continuing a lake after a restore compares this broker's log with the windows in the
+  // bucket that this broker has no record of.
 
   Task<std::optional<RunStop>> compare_with_log() {
     const std::int64_t lake_end = unfinished_ ? unfinished_->bounds.t_end : pointer_.t_end;
@@ -233,9 +240,9 @@ class Continuation {
                       "continue again, or start a new lake",
                       iso_micros(lake_end))};
 
-    // The comparison begins where this broker's own mirroring ends. Records before the start that `latest`
-    // chose are already counted as skipped. It begins earlier if a previous continuation has left losses
-    // unreported.
+    // The comparison of the log with the lake begins where this broker's own copying ended. If it never
+    // committed, that is the start which QUEEN_S3_START=latest chose, because older records are already
+    // counted as skipped. It begins earlier if a previous `lake continue` has left lost records unreported.
     const std::int64_t own_end = old_.k > 0 ? old_.t_end : stored_.chosen_start.value_or(0);
     const std::int64_t from = std::min(own_end, old_.unreported_from.value_or(own_end));
     const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
@@ -261,7 +268,8 @@ class Continuation {
                 comparison_.missing, comparison_.example.from, json_string(comparison_.example.partition))};
   }
 
-  // The third phase collects the changes to the KV documents in `ops_`.
+  // The third phase of continuing a lake after a restore collects, in `ops_`, the writes that bring the
+  // sink's KV rows in line with the bucket.
 
   Task<std::optional<RunStop>> rewrite_state() {
     std::optional<RunStop> stop;
@@ -275,21 +283,25 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Counts the records that the newer windows report as lost, and takes over the abandoned spans of earlier
-  // restores that also apply to this log.
+  // Reads the windows that the bucket has beyond this broker's last commit. Counts the records that they
+  // report as lost, and takes over the time spans that earlier restores abandoned (records that only the lake
+  // has), where those apply to this log too.
   Task<std::optional<RunStop>> read_newer_windows() {
-    // An inventory does not say which of its losses are new. So if the inventory has changed, the losses of
-    // the whole lake are counted; otherwise those of the newer windows are added to the stored count.
+    // The inventory (the lake's list of live files and lost offsets) does not say which losses are new. So if
+    // it has changed since this broker's last commit, the losses of the whole lake are counted; otherwise
+    // those of the newer windows are added to the stored count.
     const bool only_new = old_.inventory == pointer_.inventory;
     lost_in_lake_ = only_new ? stored_.lost.records - stored_.lost.uncommitted : 0;
 
-    std::vector<AbandonedSpan> spans;  // as of the window with the last shared record
+    // The time spans abandoned by earlier restores, as of the window with the last record that both log and
+    // lake have.
+    std::vector<AbandonedSpan> spans;
     for (LiveFiles files(pointer_, only_new ? old_.k : 0); !files.done();) {
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
       const auto text = co_await get_manifest_text(context_, lease_, files.next_key());
       if (!text) co_return text.error();
       const auto page = files.read(*text);
-      if (!page) break;  // `lake verify` and maintenance report it
+      if (!page) break;  // `queenctl lake verify` and maintenance report an unreadable manifest
 
       lost_in_lake_ += count_of(page->lost);
       const std::optional<Manifest>& window = files.window();
@@ -297,7 +309,8 @@ class Continuation {
         spans = window->abandoned;
     }
 
-    // A backup that was taken between a restore and its continuation does not know the span of that restore.
+    // A backup that was taken between an earlier restore and its `lake continue` does not know the time span
+    // that this restore abandoned, so the span is taken from the lake's manifests.
     for (const AbandonedSpan& span : spans)
       if (span.to > old_.t_end && span.to <= abandoned_.from)
         pointer_.abandoned.push_back({.from = std::max(span.from, old_.t_end), .to = span.to});
@@ -314,8 +327,9 @@ class Continuation {
     if (lost.records > stored_.lost.records)
       ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(lost), std::nullopt));
 
-    // The run that begins a queue counts the records in the bases of a compacted topic as skipped. A queue
-    // that begins by a continuation has no such run, so they are counted here.
+    // When the sink begins a queue, it counts the records that the log cleaner has already compacted as
+    // skipped, because it cannot read them. A queue that begins with `lake continue` misses that step, so
+    // they are counted here.
     const LossCount skipped{
         .queue = context_.queue,
         .records = old_.k == 0 ? context_.sink.calls.compacted_records(context_.queue) : 0};
@@ -337,8 +351,8 @@ class Continuation {
                                      std::nullopt, stored_.committed_version));
   }
 
-  // Rewrites the queue's columns document as a valid successor of the lake's typed columns, because the sink
-  // ignores any other document.
+  // Rewrites the KV row with the queue's user-defined columns so that it is a valid schema evolution of the
+  // lake's columns. The sink would ignore the row otherwise.
   Task<std::optional<RunStop>> update_columns() {
     const lake::Columns& seen = old_.columns;
     if (seen == pointer_.columns) co_return std::nullopt;
@@ -363,8 +377,8 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Deletes a table policy that came from the backup. The operator may have raised the retention since, and
-  // the old value would delete records that were meant to be kept.
+  // Deletes the KV row with the table's retention if it came from the backup. The operator may have raised
+  // the retention since, and the old value would delete records that were meant to be kept.
   Task<std::optional<RunStop>> drop_old_policy() {
     const std::string key = table_policy_key(context_.queue);
     const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
@@ -386,7 +400,8 @@ class Continuation {
   const Committed old_ = stored_.point.committed.value_or(Committed());
   Committed pointer_ = old_;
   LogComparison comparison_;
-  AbandonedSpan abandoned_;         // from where the log parted from the lake to the lake's end
+  // The time from the last record that both the log and the lake have to the lake's end.
+  AbandonedSpan abandoned_;
   std::uint64_t lost_in_lake_ = 0;  // records that the lake reports as lost
   std::optional<Intent> unfinished_;
   std::vector<machine::KvOp> ops_;

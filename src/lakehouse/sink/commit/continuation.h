@@ -27,12 +27,14 @@
 
 namespace queen::sink {
 
-// Carries out the operator's request at continue_key(): replaces the pointer and the intent of `stored` by
-// what the bucket shows, and deletes the request, in one fenced write. Writes nothing to the bucket.
+// Carries out the operator's `queenctl lake continue`. In one KV write under the lease, it replaces the
+// queue's rows for the last commit and the pending upload (as loaded in `stored`) by what the bucket shows,
+// and deletes the request. Writes nothing to the bucket.
 Task<std::optional<RunStop>> continue_lake(QueueContext& context, Lease& lease, const Restored& stored,
                                            ContinueRequest request);
 
-// Waits until `us` have passed, the task is interrupted, or there is a request at continue_key().
+// Waits until `us` microseconds have passed, the task is asked to stop, or an operator runs `queenctl lake
+// continue` for the queue.
 Task<void> wait_for_continuation(QueueContext& context, std::int64_t us);
 
 }  // namespace queen::sink

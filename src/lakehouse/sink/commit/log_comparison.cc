@@ -14,22 +14,24 @@
 namespace queen::sink {
 namespace {
 
-// The records of the log that are looked up together. No I/O.
+// A batch of the log's records, identified by partition, offset and time, that are looked for in the lake's
+// files together. No I/O.
 class SoughtRecords {
  public:
   enum class State : std::uint8_t {
     missing,
-    reported,  // missing, and a manifest names it as lost
-    removed,   // not found, but the log no longer has it either; see LossCheck
+    reported,  // not in the lake, but a manifest already reports it as lost
+    removed,   // not in the lake, and no longer in the log either; LossCheck deals with it
     found,
   };
 
-  // The records of one partition must be added in order.
+  // Adds a record of the log to look for in the lake. The records of one partition must be added in offset
+  // order.
   void add(const ChangedRow& row, std::uint64_t offset, std::int64_t ts, State state) {
     const auto [at, is_new] = partitions_.try_emplace({row.name, row.created_at});
     if (is_new) bytes_ += 2 * (sizeof *at + row.name.size());
     at->second.push_back({.offset = offset, .ts = ts, .state = state});
-    bytes_ += 2 * sizeof(Sought);  // a vector may be half empty
+    bytes_ += 2 * sizeof(Sought);  // doubled, because half of a vector's capacity may be unused
     oldest_ = std::min(oldest_, ts);
     newest_ = std::max(newest_, ts);
   }
@@ -125,7 +127,7 @@ class LogComparer {
 
   const Bounds& bounds() const { return context_.sink.node.bounds; }
 
-  // The first half of the class reads the log into `batch_`.
+  // The following methods read the log's records into `batch_`, to be looked for in the lake.
 
   Task<std::optional<RunStop>> read_log() {
     ChangedRequest request{.since_us = from_,
@@ -140,8 +142,8 @@ class LogComparer {
       if (page->safe_time < to_)
         co_return RunStop{QueueState::fenced, "the log has yet to reach the end of the lake"};
 
-      // The last page is requested again until it has brought all tombstones. Its partitions are read only
-      // once.
+      // The last page of the list of partitions is requested again until all tombstones (KV rows that
+      // describe deleted partitions) have come with it. Its partitions are read only the first time.
       const bool repeated = !request.tombstones_after.empty();
       for (const ChangedRow& row : repeated ? std::span<const ChangedRow>() : page->partitions) {
         auto stop = co_await read_partition(row);
@@ -216,7 +218,8 @@ class LogComparer {
     co_return std::move(entry);
   }
 
-  // The row of an empty or deleted partition still identifies its last record, which may be a shared one.
+  // Adds the last record of an empty or deleted partition to those that are looked for in the lake. Its
+  // offset and time are still known, and finding it shows how far the log and the lake agree.
   void add_removed(const ChangedRow& row) {
     if (row.last_offset >= 0 && row.last_write_at < to_)
       add(row, static_cast<std::uint64_t>(row.last_offset), row.last_write_at, State::removed);
@@ -230,7 +233,7 @@ class LogComparer {
       out_.newest_shared = std::max(out_.newest_shared, {ts});
   }
 
-  // The second half looks for the records of `batch_` in the lake.
+  // The following methods look in the lake's files for the log's records in `batch_`.
 
   Task<std::optional<RunStop>> search_lake_if_full() {
     const std::uint64_t bytes_max =
@@ -239,7 +242,8 @@ class LogComparer {
     co_return co_await search_lake();
   }
 
-  // Visits every window since the batch's oldest record, because any of them may report it as lost.
+  // Looks in the lake for the current batch of the log's records. It visits every window since the batch's
+  // oldest record, because any of them may report that record as lost.
   Task<std::optional<RunStop>> search_lake() {
     if (batch_.empty()) co_return std::nullopt;
     for (LiveFiles files(lake_); !files.done();) {

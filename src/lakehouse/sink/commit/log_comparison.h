@@ -23,10 +23,11 @@
 namespace queen::sink {
 
 struct LogComparison {
-  // The records that the log has and the lake lacks. A file that cannot be read has no records.
+  // The number of records that the log has and the lake lacks. A file that cannot be read counts as empty.
   std::uint64_t missing = 0;
-  OffsetRange example = {};  // one of them
-  // The missing records that no manifest names as lost, and the time of the oldest of them.
+  OffsetRange example = {};  // one record that the log has and the lake lacks, for the error message
+  // The records that the log has, the lake lacks and no manifest reports as lost, and the time of the oldest
+  // of them.
   OffsetRanges unreported = {};
   std::int64_t oldest_unreported = INT64_MAX;
   // The time of the newest record that both the log and the lake have. Up to that time, the log that wrote
@@ -34,10 +35,10 @@ struct LogComparison {
   std::optional<std::int64_t> newest_shared = {};
 };
 
-// Compares the records of the times [from, to), in µs, with the lake that ends at `lake`. Records that its
-// table has expired count as shared, and so do those after its end, which a later window will have. The
-// caller holds the recovery permit. Fails if the broker cannot be read, the lease is lost or the task is
-// interrupted.
+// Looks in the lake, as of the commit `lake`, for each of the log's records of the times [from, to), in µs.
+// Records that the table's retention has expired count as present, and so do those after that commit, which a
+// later window will have. The caller holds the permit of acquire_recovery_permit(). Fails if the broker
+// cannot be read, the lease is lost or the task is interrupted.
 Task<tl::expected<LogComparison, RunStop>> compare_log_with_lake(QueueContext& context, Lease& lease,
                                                                  Committed lake, std::int64_t from,
                                                                  std::int64_t to);

@@ -6,7 +6,8 @@
 namespace queen::sink {
 namespace {
 
-// How far back a partition without a checkpoint position is searched for.
+// How many committed windows are searched, newest first, for the offsets of a partition that the last
+// checkpoint does not have.
 constexpr std::uint64_t kWindowsSearchedMax = 256;
 constexpr int kWindowReadAttempts = 5;
 
@@ -27,7 +28,8 @@ void LossCheck::restored(const Restored& restored) {
   baseline_ = restored.baseline.value_or(Baseline());
   if (!point.intent) return;
 
-  // For a partition that is not in the baseline, the lowest offset in the intent shows where mirroring began.
+  // `baseline_` has the first offset of each old partition that belongs in the lake. For a partition that it
+  // lacks, the lowest offset of the last announced upload shows where copying began.
   Baseline read_from;
   for (const OffsetRange& range : point.intent->details.offsets) {
     std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
@@ -42,20 +44,22 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
   newest_key_ = std::move(manifest_key);
 }
 
-// Moves each open candidate past the offsets of its partition in `committed`.
+// `open` has the offset ranges that left the log and may be lost. This advances the start of each past the
+// offsets of its partition in `committed`, which the lake accounts for.
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
-    // The `ts_min` of a lost range is the creation time of its partition. If that is in an abandoned span,
-    // the partition may have existed only in the other log, so the range applies only to one created at the
-    // same time.
+    // The `ts_min` of a range that a manifest reports as lost is the creation time of its partition. If that
+    // time was undone by a restore from a backup, the partition may have existed only before the restore. The
+    // range then applies only to a partition created at exactly that time.
     const bool abandoned = source != Source::file && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       if (abandoned && candidate.range.ts_min != range.ts_min) continue;
 
-      // A range that an abandoned log reported does not show that the offsets before it were mirrored from
-      // this log. It only keeps its own offsets from being counted twice.
+      // A lost range that was reported by a log which a restore has since replaced does not show that the
+      // offsets before it were copied from this log. It only keeps its own offsets from being counted as lost
+      // twice.
       if (source == Source::maybe_abandoned_lost) {
         candidate.counted.push_back(range);
         continue;
@@ -68,8 +72,9 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source so
   }
 }
 
-// Reads an object's offsets without the rows of abandoned spans, because this log has given their offsets to
-// other records. One object can have both kinds of rows, in the window in which the backup ends.
+// Reads a data object's offsets, without the rows that a restore from a backup has removed from the log,
+// because the log has since given their offsets to other records. One object can have both kinds of rows, in
+// the window in which the backup ends.
 Task<tl::expected<StoredObject, RunStop>> LossCheck::read_own_rows(std::string key) {
   const auto is_own = [this](const lake::ReadRecord& row) { return !is_abandoned(abandoned_, row.ts); };
   return read_object(context_, lease_, std::move(key), Layout::merged, is_own);
@@ -98,8 +103,9 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   apply(manifest.lost, open, abandoned ? Source::maybe_abandoned_lost : Source::lost);
   for (const ManifestObject& object : manifest.objects) {
     if (object.run && abandoned_.empty()) {
-      // The manifest has the offsets of an object with a single partition. The object need not be read if the
-      // partition existed throughout the window, because they cannot then be those of another incarnation.
+      // The manifest has the offsets of an object with a single partition. The object need not be downloaded
+      // if the partition existed throughout the window, because the offsets cannot then be those of an
+      // earlier partition of the same name.
       const auto [first, end] = open.equal_range(object.run->partition);
       if (std::all_of(first, end, [&](const auto& one) {
             return one.second.range.ts_min <= manifest.bounds.t_start &&
@@ -124,8 +130,8 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   co_return std::nullopt;
 }
 
-// Giving up on a window may report mirrored records as lost, so even an error that seems permanent is retried
-// a few times.
+// Calls `read`, which searches the committed window number `k`. Giving up on a window may report copied
+// records as lost, so even an error that seems permanent is retried a few times.
 Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Attempt& read) {
   for (int attempt = 1;; ++attempt) {
     if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
@@ -139,7 +145,7 @@ Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Atte
   }
 }
 
-// Returns the earliest time that a record of the candidate can have.
+// Returns the earliest log time that a record in this range of possibly lost offsets can have.
 std::int64_t LossCheck::search_from(const Candidate& candidate) const {
   return std::max(candidate.range.ts_min, candidate.after_checkpoint ? checkpoint_end_ : 0);
 }
@@ -154,10 +160,10 @@ bool LossCheck::may_have_candidate(const LiveFile& file, const Candidates& open)
   });
 }
 
-// Searches the windows that the inventory stands for. Their objects may have been merged or have expired, so
-// files are chosen by time. Leaves the candidates open if it cannot finish. A lost range does not end the
-// search for a partition, because the records after it may have been merged into an earlier page, or have
-// expired.
+// Searches the files in the lake's inventory (its list of live files) for the possibly lost offsets in
+// `open`. Files are chosen by time, because they may have been merged or have expired. Leaves the ranges in
+// `open` if it cannot finish. A range that is reported as lost does not end the search for its partition,
+// because the records after it may have been merged into an earlier page, or have expired.
 Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& inventory, Candidates& open,
                                                          Losses& out) {
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
@@ -184,8 +190,9 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
   co_return std::nullopt;
 }
 
-// Classifies all open candidates once the whole inventory has been searched. Offsets that are in no file are
-// lost only if the inventory would still have their file. Otherwise their fate is unknown.
+// Classifies the possibly lost offsets in `open` once all live files have been searched. Offsets that are in
+// no file are lost only if their file could not have expired or been left out of `inventory`. Otherwise their
+// fate is unknown.
 void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& open, Losses& out) {
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
     if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
@@ -201,8 +208,9 @@ void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& o
   }
 }
 
-// Adds the offsets of a candidate that no window has to `out`. If the partition is older than the mirroring
-// of its queue and was never found, its first offsets did not belong in the lake, and are left out.
+// Adds the offsets of `candidate` that were not found in the lake to the losses in `out`. If the partition
+// existed before the sink began its queue and was never found, its first offsets did not belong in the lake,
+// and are left out.
 void LossCheck::settle(const Candidate& candidate, Losses& out) {
   OffsetRange range = candidate.range;
   if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
@@ -218,7 +226,8 @@ void LossCheck::settle(const Candidate& candidate, Losses& out) {
   for (OffsetRange& lost : subtract({range}, candidate.counted)) out.lost.push_back(std::move(lost));
 }
 
-// Leaves `root` empty if the inventory is unreadable, so that the search uses the manifests instead.
+// Loads the root of the lake's list of live files. Leaves `root` empty if it is unreadable, so that the
+// search for lost records uses the windows' manifests instead.
 Task<std::optional<RunStop>> LossCheck::load_inventory(const std::string& key, Inventory& root) {
   const Attempt load = [&]() -> Task<std::optional<RunStop>> {
     auto read = co_await read_inventory(context_, lease_, key);
@@ -231,11 +240,12 @@ Task<std::optional<RunStop>> LossCheck::load_inventory(const std::string& key, I
   co_return std::nullopt;
 }
 
-// Reads windows, newest first, and moves each candidate from `open` to `out` once its search has ended. The
-// windows that `root` stands for are searched together, as the last step.
+// Searches the committed windows, newest first, for the possibly lost offsets in `open`, and moves each range
+// to `out` once its search has ended. The older windows that the list of live files, `root`, covers are
+// searched together, as the last step.
 Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Candidates& open, Losses& out) {
   std::string key = newest_key_;
-  std::int64_t end = newest_end_;  // window k ends at or before it
+  std::int64_t end = newest_end_;  // upper bound on the end time of the window that is searched next
   for (std::uint64_t k = newest_k_;; --k) {
     std::erase_if(open, [&](const auto& entry) {
       const Candidate& one = entry.second;
@@ -252,8 +262,8 @@ Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Ca
     };
     auto stop = co_await with_retries(k, search);
     if (stop && stop->state != QueueState::failed) co_return stop;
-    // A window that has expired or was archived must not stop the queue. This search and later ones end at
-    // it.
+    // A window that cannot be read, because it has expired or was archived, must not stop the queue. This
+    // search for lost records, and later ones, end at that window.
     if (stop && !summarized) floor_k_ = k;
     if (stop || summarized) break;
 
@@ -276,7 +286,9 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
   if (!stop) stop = co_await search_windows(root, open, out);
   if (stop) co_return tl::unexpected(std::move(*stop));
 
-  // The search for the candidates that are still open has ended early, at a limit or an unreadable object.
+  // For the offset ranges that are still in `open`, the search of the lake has ended early, at a limit or an
+  // unreadable object. They count as lost if a checkpoint or a window shows where they begin, and otherwise
+  // as unknown.
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {
       settle(candidate, out);

@@ -32,33 +32,40 @@
 
 namespace queen::sink {
 
-// Belongs to one run of a queue. `context` and `lease` must outlive it.
+// Searches a queue's lake for offsets that have left the log, to tell which of them are lost. It lasts while
+// this node holds the queue's lease. `context` and `lease` must outlive it.
 class LossCheck {
  public:
   LossCheck(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // Makes the search begin at `window`, which an earlier run began and this run has committed by a redo.
+  // Makes searches for lost records begin at `window`, whose upload was interrupted before this node took the
+  // queue, and which this node has now committed.
   void inherit(const CommitAction& window, std::string manifest_key);
-  // See Restored::mirrored_since.
+  // Returns the log time, in µs, from which a newly created partition belongs in the lake from offset 0.
   std::int64_t mirrored_since() const { return mirrored_since_; }
   void set_mirrored_since(std::int64_t us) { mirrored_since_ = us; }
 
   struct Losses {
     OffsetRanges lost;
-    OffsetRanges unknown;  // may be in a window that was not searched, or older than the mirroring
+    // Offsets that may be lost, but may also be in a window that was not searched, or be older than the
+    // sink's start.
+    OffsetRanges unknown;
   };
-  // Classifies `removed`. The caller holds the recovery permit. Fails only if the lease is lost or the task
-  // is interrupted. `inventory` is that of the commit pointer.
+  // Searches the lake for the offsets in `removed`, which have left the log, and returns those that are or
+  // may be lost. `inventory` is the key of the committed list of live files. The caller holds the permit of
+  // acquire_recovery_permit(). Fails only if the lease is lost or the task is interrupted.
   Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed, std::string inventory);
 
  private:
-  // A removed range whose search has not ended.
+  // A range of offsets that have left the log, while the lake is being searched for them.
   struct Candidate : RemovedRange {
-    bool found = false;         // a window contains the partition; range.from has moved past it
-    bool in_file = false;       // it was found in a file, not only in a lost range
-    OffsetRanges counted = {};  // offsets that the broker of an abandoned log has counted as lost
+    // A committed window mentions the partition, and `range.from` has moved past that window's offsets.
+    bool found = false;
+    bool in_file = false;  // the partition was found in a data file, not only in a report of lost offsets
+    // Offsets that were already counted as lost, by a log that a restore from a backup has since replaced.
+    OffsetRanges counted = {};
   };
-  using Candidates = std::multimap<std::string, Candidate>;  // by partition
+  using Candidates = std::multimap<std::string, Candidate>;  // the possibly lost ranges, by partition name
 
   enum class Source : std::uint8_t { file, lost, maybe_abandoned_lost };
   void apply(const OffsetRanges& committed, Candidates& open, Source source = Source::file) const;
@@ -78,18 +85,18 @@ class LossCheck {
   QueueContext& context_;
   Lease& lease_;
   std::uint64_t newest_k_ = 0, checkpoint_k_ = 0;
-  std::uint64_t floor_k_ = 0;  // windows up to this one are not read
+  std::uint64_t floor_k_ = 0;  // the search for lost records reads no window up to this number
   std::string newest_key_;
   std::int64_t newest_end_ = 0, checkpoint_end_ = 0;
   std::int64_t mirrored_since_ = INT64_MAX;
   Baseline baseline_;
   std::vector<AbandonedSpan> abandoned_;
 
-  // Download caches.
+  // Caches of downloads: manifests by window number, and the offsets in data objects by key.
   std::map<std::uint64_t, Manifest> manifests_;
   std::map<std::string, OffsetRanges> objects_;
-  // The size of both caches. It is limited to about decoding_bytes_max() during a search, and to this queue's
-  // share of that between searches.
+  // The size of the caches of manifests and object offsets. It is limited to about decoding_bytes_max()
+  // during a search of the lake, and to this queue's share of that between searches.
   std::uint64_t cached_bytes_ = 0;
 };
 

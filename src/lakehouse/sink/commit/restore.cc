@@ -54,7 +54,8 @@ Task<tl::expected<Rows, RunStop>> read_pointers(QueueContext& context, Lease& le
   co_return co_await context.interrupt.retry<Read>(context.sink.random, attempt);
 }
 
-// Parses the intent and the commit pointer into `out`. Fails if the commit pointer is corrupt.
+// Parses the queue's KV rows for the last announced upload (the intent) and the last commit (the commit
+// pointer) into `out`. Fails if the second is corrupt.
 std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Restored& out) {
   const std::string intent_name = intent_key(context.sink.unit.sink, context.queue);
   const std::string committed_name = committed_key(context.sink.unit.sink, context.queue);
@@ -82,7 +83,8 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
     }
   }
 
-  // The intent stays stored after its commit, so it counts only if it is for the window after the pointer.
+  // The KV row that announces a maintenance commit stays stored afterwards, so it is pending only if it is
+  // for the window after the last committed one.
   if (out.maintenance && !(out.point.committed && out.maintenance->k == out.point.committed->k + 1))
     out.maintenance.reset();
   return std::nullopt;
@@ -99,8 +101,8 @@ std::optional<RunStop> load_start(const Rows& rows, const std::string& key,
   return std::nullopt;
 }
 
-// Reads the rows that say which records belong in the lake: since when the queue is mirrored, and its
-// baseline.
+// Reads the KV rows that say which records belong in the lake: since when the sink copies the queue, and the
+// first wanted offset of each partition that is older.
 void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
   const std::string& sink = context.sink.unit.sink;
   Result<std::int64_t> start = Error{Errc::not_found, ""};
@@ -116,8 +118,9 @@ void load_coverage(QueueContext& context, const Rows& rows, Restored& out) {
   if (start) out.chosen_start = out.mirrored_since = *start;
 }
 
-// Call it after load_pointers(). If the row with the total is missing or corrupt, the total continues from
-// the count that an operator last acknowledged.
+// Loads the queue's counts of lost and skipped records from their KV rows. Call it after load_pointers(). If
+// the row with the total of lost records is missing or corrupt, the total continues from the count that an
+// operator last acknowledged.
 void load_loss_count(const QueueContext& context, const Rows& rows, Restored& out) {
   const std::string& sink = context.sink.unit.sink;
   out.lost.queue = context.queue;
@@ -129,8 +132,9 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
     const LossCount count = parse_loss_count(row.value).value_or(LossCount());
     out.lost.records = std::max(out.lost.records, count.records);
 
-    // An earlier version of the sink commits windows without updating the total's row. So its uncommitted
-    // losses are used only if the row was written at the pointer's window.
+    // An earlier version of the sink commits windows without updating the KV row that counts lost records. So
+    // the row's count of losses that no manifest reports yet is used only if the row has the number of the
+    // last committed window.
     const bool current = count.k == (out.point.committed ? out.point.committed->k : 0);
     if (!current || row.key != loss_total_key(sink, context.queue)) continue;
     out.lost.uncommitted = count.uncommitted;
@@ -138,7 +142,8 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
   }
 }
 
-// The intent of the window after the committed one; null if there is none.
+// Returns the KV row that announced the upload of a window which is not yet committed, or null if there is
+// none.
 const Intent* pending_intent(const RestorePoint& point) {
   const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
   return point.intent && point.intent->bounds.k == committed_k + 1 ? &*point.intent : nullptr;
@@ -156,8 +161,9 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
 
   std::optional<std::int64_t> first_start;
   if (auto stop = load_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
-  // Earlier versions stored one node's wall clock as the first start. If that clock was ahead of log time,
-  // new queues would seem old, so the value is limited to the log time of its row.
+  // The stored time of the sink's first start was, in earlier versions, one node's wall clock. If that clock
+  // was ahead of log time, new queues would seem old, so the value is limited to the log time at which its KV
+  // row was written.
   for (const machine::KvFound& row : rows)
     if (row.key == first_start_key(unit.sink)) first_start = std::min(first_start, {row.updated_at});
 
@@ -168,7 +174,8 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
     if (auto stop = interrupted(context, lease)) co_return stop;
     const auto page = co_await context.sink.calls.changed(context.queue, request);
     if (page) {
-      // A queue that does not exist yet can only be created after the first start.
+      // A queue counts as old if it was created before the sink first started. One that does not exist yet is
+      // new.
       const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
       out.start = old ? StartFrom::latest : StartFrom::earliest;
       co_return std::optional<RunStop>();
@@ -188,8 +195,9 @@ void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
   context.publish();
 }
 
-// A manifest or data object that neither the pointer nor the intent explains was written from a later state
-// of the data directory, or from another one. Continuing would overwrite or duplicate its records.
+// Fails if the bucket has a manifest or data object of window number `k` or later, which this broker has
+// neither committed nor announced. Such an object was written from a later state of the data directory, or
+// from another one. Continuing would overwrite or duplicate its records.
 Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k,
                                                     std::int64_t t_end) {
   std::string key = manifest_key(context.path, k);
@@ -202,8 +210,8 @@ Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease
     key = std::move(*object);
   }
 
-  // Another node may have taken the lease and written the window since the pointer was read. The bucket is
-  // ahead only if this node still holds the lease.
+  // Another node may have taken the lease and written the unexpected window since this node read the last
+  // commit. So the bucket counts as ahead of this broker only if this node still holds the lease.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return bucket_ahead(context.path, key);
@@ -213,9 +221,9 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
   context.log.warn("checkpoint_unreadable", {{"error", why}});
 }
 
-// Decides whether a failed request for a checkpoint is retried. Normally a run without a checkpoint only
-// rereads more of the log, so only throttling is worth a retry. But once records have `expired` from the
-// table, only the checkpoint shows that they were mirrored, so every error is retried.
+// Decides whether a failed request for the sink's checkpoint of read offsets is retried. Normally a sink
+// without a checkpoint only rereads more of the log, so only throttling is worth a retry. But once records
+// have `expired` from the table, only the checkpoint shows that they were copied, so every error is retried.
 struct CheckpointRetries {
   bool expired = false;
   int retries_left = INT_MAX;
@@ -238,7 +246,8 @@ struct CheckpointRetries {
   }
 };
 
-// Returns the highest checkpoint number up to `k_max`.
+// Lists the queue's checkpoints in the bucket, and returns the highest window number, up to `k_max`, that has
+// one.
 Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
                                                      CheckpointRetries retries) {
   // The retries are limited, because mirroring must go on even if the bucket never allows a listing.
@@ -268,8 +277,9 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   co_return listed == Listed::done ? newest : std::nullopt;
 }
 
-// Charges the memory for a checkpoint's positions. A run keeps even the positions of partitions that do not
-// exist, and a tenant may control the bucket, so the checkpoints of all queues of a sink share one limit.
+// Charges the memory for the partition offsets in a checkpoint, or fails if they do not fit. Even the offsets
+// of partitions that do not exist are kept, and a tenant may control the bucket, so the checkpoints of all
+// queues of a sink share one limit.
 Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
   std::uint64_t changes = checkpoint.changes.size();
   for (const CheckpointPart& part : checkpoint.parts) changes += part.count;
@@ -304,7 +314,8 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
   }
 
   const std::uint64_t limit = decoding_bytes_max(context.sink);
-  constexpr std::size_t kStoredPositionBytes = 8;  // a low estimate
+  // A low estimate of the compressed size of one partition's offset in a checkpoint.
+  constexpr std::size_t kStoredPositionBytes = 8;
   Result<Checkpoint> decoded;
   co_await context.sink.run_for_partitions((*object.value)->size() / kStoredPositionBytes, [&] {
     decoded = decode_checkpoint(**object.value, std::min(kCheckpointBytesMax, limit / kJsonCopies), limit);
@@ -314,8 +325,9 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
   co_return std::nullopt;
 }
 
-// Returns whether the queue is deleted and has no tombstones. Such a queue starts a run every few seconds,
-// which should not download a large checkpoint each time.
+// Returns whether the queue is deleted, and no tombstones (KV rows that describe its deleted partitions)
+// remain to be processed. Such a queue is recovered every few seconds, which should not download a large
+// checkpoint each time.
 Task<bool> needs_no_positions(QueueContext& context) {
   ChangedRequest request;
   request.limit = 1;
@@ -329,8 +341,8 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   CheckpointRetries retries;
   retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
   const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
-  // A checkpoint of a window that `lake continue` took over is not used. It was written from another log, so
-  // its positions may be past offsets that this log has given to other records.
+  // A checkpoint is not used if `queenctl lake continue` took its window over after a restore. It was written
+  // from another log, so its read offsets may be past offsets that this log has given to other records.
   if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
 
   const std::string key = checkpoint_key(context.path, *k);
@@ -358,7 +370,8 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   co_return std::nullopt;
 }
 
-// Adds the rows that did not fit in the first baseline document.
+// Adds the further KV rows of `baseline`, the first wanted offset of each partition that is older than the
+// sink's start. They exist if the partitions did not fit in one row.
 Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& lease, Baseline& baseline) {
   machine::KvOp op = kv_list(baseline_pages_prefix(context));
   op.limit = 32;
@@ -376,11 +389,12 @@ Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& l
   }
 }
 
-// A manifest that declares offsets lost which this log still holds, or has yet to assign, was written from a
-// later state of the data directory.
+// Fails if `manifest` declares offsets lost that this log still holds, or has yet to assign. Such a manifest
+// was written from a later state of the data directory.
 Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& lease,
                                                  const Manifest& manifest) {
-  std::map<std::pair<std::string, std::int64_t>, std::uint64_t> ends;  // by partition and creation time
+  // The offset after the last one that is reported lost, by partition name and creation time.
+  std::map<std::pair<std::string, std::int64_t>, std::uint64_t> ends;
   for (const LostRange& range : manifest.lost) {
     std::uint64_t& end = ends[{range.partition, range.ts_min}];
     if (range.ts_min != 0) end = std::max(end, range.to + 1);
@@ -406,20 +420,23 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
   }
 }
 
-// Fails if the `finished` upload of `intent` was written from another data directory. Equal bounds do not
-// rule that out: for example, every broker closes a window at the end of an hour.
+// Fails if `finished`, the manifest found for the interrupted upload that `intent` announced, was written
+// from another data directory. Equal time bounds do not rule that out: for example, every broker closes a
+// window at the end of an hour.
 Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, Lease& lease,
                                                          const Committed& pointer, const Intent& intent,
                                                          const Manifest& finished) {
-  // The lost ranges are not checked after a continuation, because a window then reports the records that the
-  // operator gave up, which the log still has.
+  // Normally the offsets that the manifest reports as lost must be gone from the log. That is not checked
+  // after `queenctl lake continue`, because a window then reports the records that the operator gave up,
+  // which the log still has.
   if (!finished.lost.empty() && !pointer.unreported_from) {
     auto ahead = co_await check_lost_are_gone(context, lease, finished);
     if (ahead) co_return ahead;
   }
 
-  // A manifest has fewer records than its intent only if the log that redid the window had lost them, so this
-  // log must lack them too. The intent that a continuation makes up has no record count to compare.
+  // A manifest has fewer records than were announced before the upload only if the log that repeated the
+  // upload had lost them, so this log must lack them too. An announcement that `queenctl lake continue` made
+  // up has no record count to compare.
   if (finished.records == intent.details.records || intent.details.records == 0) co_return std::nullopt;
   const WindowBounds& bounds = finished.bounds;
   const Committed window{
@@ -430,7 +447,8 @@ Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, 
   co_return std::nullopt;
 }
 
-// `queenctl lake continue` applies to a bucket that is ahead, and otherwise to one that is behind.
+// Carries out `queenctl lake continue`. If the bucket has windows that this broker did not commit, they are
+// taken over. Otherwise, if it lacks the last committed window, that gap is accepted.
 Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& lease, const Restored& stored,
                                                  ContinueRequest request, std::uint64_t unexplained_k) {
   const Committed pointer = stored.point.committed.value_or(Committed());
@@ -444,7 +462,8 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
   co_return co_await continue_lake(context, lease, stored, request);
 }
 
-// Decides where the queue begins and under which prefix a redo writes, and completes the baseline.
+// Decides where copying of the queue begins and under which key prefix an interrupted upload is repeated, and
+// loads the remaining start offsets of old partitions.
 Task<std::optional<RunStop>> load_start_and_baseline(QueueContext& context, Lease& lease, const Rows& rows,
                                                      Restored& out) {
   auto stop = co_await resolve_start(context, lease, rows, out);
@@ -456,13 +475,14 @@ Task<std::optional<RunStop>> load_start_and_baseline(QueueContext& context, Leas
   co_return co_await load_baseline_pages(context, lease, *out.baseline);
 }
 
-// Reads the newest usable checkpoint, and checks that the bucket is neither ahead of the KV documents nor
-// behind them. `unexplained_k` is the first window that neither the pointer nor the intent accounts for.
+// Reads the newest usable checkpoint, and checks that the bucket has neither more nor fewer windows than the
+// sink's KV rows say. `unexplained_k` is the number of the first window that is neither committed nor
+// announced for upload.
 Task<std::optional<RunStop>> examine_bucket(QueueContext& context, Lease& lease, std::uint64_t unexplained_k,
                                             Restored& out) {
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // A queue that does not exist starts a run every few seconds, so its runs do not repeat the checks until
-  // its window number changes.
+  // A queue that does not exist is recovered every few seconds, so the checks of its bucket are not repeated
+  // until its window number changes.
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
@@ -501,7 +521,8 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
     if (found != keys.end()) later = *found;
     maintained = later.empty() && std::ranges::count(keys, maintained_key(context.path)) > 0;
 
-    // The next page skips the remaining objects of earlier windows in the same folder.
+    // The next page of the listing skips the remaining objects of windows before number `k` in the same
+    // folder.
     if (window_of_key(after)) after = std::max(after, first_beside(after));
     if (later.empty() && !maintained) stop = interrupted(context, lease);
     co_return later.empty() && !maintained && !stop;
@@ -534,11 +555,13 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   load_coverage(context, *rows, out);
 
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // A pending intent explains the window after the pointer, which is checked by its redo instead.
+  // If an upload was announced but not committed, its window may be in the bucket. It is checked when that
+  // upload is repeated, so the search for unexpected windows begins after it.
   const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
   const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
 
-  // An operator's request rewrites the documents, so the recovery then starts again.
+  // An operator's request to continue the lake rewrites the queue's KV rows, so the recovery then starts
+  // again.
   const auto request =
       std::ranges::find(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key);
   if (request != rows->end()) {

@@ -37,9 +37,11 @@ namespace queen::sink {
 
 struct Restored {
   RestorePoint point;
-  StartFrom start = StartFrom::latest;  // never `new_queues`
-  std::uint64_t committed_version = 0;  // KV version of the commit pointer; 0 if absent
-  std::uint64_t intent_version = 0;     // KV version of the intent, even if it is corrupt
+  // Where copying begins if nothing is committed yet. The setting `new_queues` is resolved to one of the
+  // other two.
+  StartFrom start = StartFrom::latest;
+  std::uint64_t committed_version = 0;  // version of the KV row of the last commit; 0 if absent
+  std::uint64_t intent_version = 0;  // version of the KV row that announces an upload, even if it is corrupt
   // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
   std::int64_t mirrored_since = INT64_MAX;
   // The log time, in µs, at which QUEEN_S3_START=latest began the queue, even if the setting has changed
@@ -47,37 +49,42 @@ struct Restored {
   std::optional<std::int64_t> chosen_start;
   std::optional<Baseline> baseline;
   LossCount lost;
-  std::uint64_t skipped = 0;                     // the stored count of Loss::skipped
-  std::optional<MaintenanceIntent> maintenance;  // of the window after the committed one
+  std::uint64_t skipped = 0;  // stored number of records that were skipped as older than the sink's start
+  // A commit of table maintenance that was announced but not finished.
+  std::optional<MaintenanceIntent> maintenance;
 };
 
-// A baseline is stored in KV rows of this many partitions. All rows but the first are under this prefix.
+// The baseline (the first offset for the lake of each partition that is older than the sink's start) is
+// stored in KV rows of this many partitions. All rows but the first are under baseline_pages_prefix().
 inline constexpr std::size_t kBaselinePageEntries = 256;
 std::string baseline_pages_prefix(const QueueContext& context);
 
-// The failure of a queue whose bucket holds `key`, which the data directory cannot have written.
+// Returns the error for a queue whose bucket holds the object `key`, which this data directory cannot have
+// written.
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
 
-// Returns the key of a data object of window `k` or later, under any alignment, or of the marker that shows
-// that maintenance has deleted one. Returns an empty key if there is none, or if the bucket cannot be listed.
-// Such a window starts at or after `t_end`, and keys sort by day, hour and window, so one request usually
-// suffices.
+// Returns the key of a data object of window number `k` or later, or of the marker that shows that
+// maintenance has deleted one. Returns an empty key if there is none, or if the bucket cannot be listed. Such
+// a window starts at or after the time `t_end`, and keys sort by day, hour and window, so one request usually
+// suffices, whatever QUEEN_S3_ALIGN was.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end);
 
-// Loads the state, retrying transient errors. Returns `drained` if interrupted, `fenced` if the lease is
-// lost.
+// Loads a queue's sink state from the KV store and the bucket after its lease was acquired, and checks that
+// the two agree. Retries transient errors. Fails with the state `drained` if the task is asked to stop, and
+// `fenced` if the lease is lost.
 Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& lease);
 
-// Returns the manifest of the finished upload of `intent`, or nullopt if none matches or one of its objects
-// is missing. Transient errors are retried, never treated as absence. Fails if the manifest was written from
-// another data directory, which means that the bucket is ahead. The caller holds the recovery permit, and no
-// window slot.
+// Looks for a complete upload of the window that `intent` announced. Returns its manifest, or nullopt if none
+// matches or one of its objects is missing. Transient errors are retried, never treated as absence. Fails if
+// the manifest was written from another data directory. The caller holds the permit of
+// acquire_recovery_permit(), and no upload slot.
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    const Committed& pointer, Intent intent);
 
-// Warns, once per task, if the last committed window and the current alignment disagree on `hour=` in keys,
-// because readers would see two partitioning schemes. Read errors are ignored.
+// Warns, once per queue task, if the keys of the last committed window have an `hour=` folder and
+// QUEEN_S3_ALIGN now omits it, or the reverse, because readers would see two partitioning schemes. Read
+// errors are ignored.
 Task<void> warn_if_alignment_changed(QueueContext& context, Committed last);
 
 }  // namespace queen::sink

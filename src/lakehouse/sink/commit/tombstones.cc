@@ -66,15 +66,16 @@ Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& 
     const std::string prefix = machine::tombstone_prefix(sink, queue);
     op.after = row.key;
     if (queue.empty() || !row.key.starts_with(prefix)) continue;
-    op.after = std::max(row.key, prefix + "~");  // skips the other tombstones of this queue
+    op.after = std::max(row.key, prefix + "~");  // the next call skips this queue's remaining rows
     queues.push_back(std::move(queue));
   }
 }
 
 Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
                                                 std::span<RemovedRange> removed) {
-  // Of the partitions that have had one name, only one can be older than the mirroring. It may have several
-  // ranges, though.
+  // Collects the removed offset ranges of partitions that are older than the sink's start, by the key of the
+  // KV row that records their first removal. Only one partition of a name can be that old, but it may have
+  // several ranges.
   std::multimap<std::string, RemovedRange*> by_key;
   for (RemovedRange& one : removed) {
     if (one.range.ts_min >= since_us) continue;

@@ -12,18 +12,22 @@
 
 namespace queen::sink {
 
-// Keys of the rows that subscribe a sink to the tombstones of one queue or of all queues.
+// Return the keys of the KV rows that tell the broker that a sink copies one queue, or all queues. The broker
+// then records deleted partitions for that sink.
 std::string mirror_key(std::string_view sink, std::string_view queue);
 std::string mirror_all_key(std::string_view sink);
 
-// A corrupt row yields a tombstone that has only its key.
+// Parses a KV row that describes deleted partitions. If the row is corrupt, the result has only its key.
 Tombstone parse_tombstone(std::string key, std::string_view json);
 
-// Lists the queues that have tombstones. Makes one KV call per queue, plus one.
+// Lists the queues for which the sink has tombstones (KV rows that describe deleted partitions) to process.
+// Makes one KV call per queue, plus one.
 Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink);
 
-// Lowers `mirrored_from` in the ranges of partitions that have lost messages since the mirroring began, at
-// `since_us`. Call it after the discovery that found the ranges, and only before the baseline is stored.
+// The broker records in a KV row the first offset that leaves an old partition after the sink's start,
+// `since_us`. This lowers `mirrored_from` of the ranges in `removed` to those offsets, so that they can be
+// reported as lost. Call it after the listing of partitions that found the ranges, and only before the
+// partitions' start offsets (the baseline) are stored.
 Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
                                                 std::span<RemovedRange> removed);
 

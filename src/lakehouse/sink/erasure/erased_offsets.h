@@ -12,8 +12,8 @@ namespace queen::sink {
 // none are left.
 bool trim_erased(const QueueContext& context, OffsetRange& range);
 
-// An intent with many partitions counts more records than it lists offsets for. Returns an upper bound on how
-// many of the unlisted records have been erased.
+// The KV row that announces an upload, `intent`, has no room for all offsets if there are many partitions.
+// Returns an upper bound on how many of the records that it counts but does not list have been erased since.
 std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent);
 
 }  // namespace queen::sink

@@ -20,6 +20,7 @@ class ErasureSync {
  public:
   ErasureSync(SinkContext& sink, Interrupt& interrupt) : sink_(sink), interrupt_(interrupt) {}
 
+  // Writes the broker's new erasures to the bucket, and repeats those in the bucket that the broker may lack.
   // Returns false if something failed.
   Task<bool> step() {
     if (document_.secret.empty()) {
@@ -38,7 +39,8 @@ class ErasureSync {
  private:
   using State = store::LakeErasureState;
 
-  // Logs a failure. Returns false, so that a step can return the result as its own.
+  // Logs a failure to synchronise erasures with the bucket. Always returns false, for the caller to return in
+  // turn.
   bool failed(const std::string& message) {
     if (interrupt_.stopping()) return false;
     if (const auto suppressed =
@@ -47,10 +49,12 @@ class ErasureSync {
     return false;
   }
 
-  // Reads the KV row with the secret that signs the records, and creates it if there is none.
+  // Reads the KV row with the secret that signs the erasure objects in the bucket, and creates it if there is
+  // none.
   Task<bool> load() {
-    // The secret is derived from the bucket's secret key and a random seed. The seed must be unpredictable by
-    // itself, because a sink in a directory or with a role has no secret key.
+    // The secret for signing erasures is derived from the bucket's secret key and a random seed. The seed
+    // must be unpredictable by itself, because a sink that writes to a directory or uses an IAM role has no
+    // secret key.
     const std::uint64_t first = sink_.random.secret();
     const std::string seed = fmt::format("{} {}", first, sink_.random.secret());
     const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
@@ -73,15 +77,16 @@ class ErasureSync {
   Task<bool> record_new() {
     struct Due {
       ErasureRecord record;
-      std::int64_t before = 0;  // of its row
+      std::int64_t before = 0;  // the erasure's time limit in the broker, which identifies it in reports
       bool derived_kept = false;
     };
     std::vector<Due> records;
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, const store::ErasureRow& row) {
-          // An erasure that is being repeated after a restore waits until all the bucket's records have been
-          // repeated. A later one of the same partition may replace it, and the table is then scanned once.
+          // An erasure that is being repeated after a restore is not passed on to the table until all
+          // erasures in the bucket have been repeated. A later one of the same partition may replace it, and
+          // the table is then scanned only once.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
@@ -98,13 +103,15 @@ class ErasureSync {
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
       const auto noted = co_await sink_.calls.erase(std::move(progress));
       if (!noted) co_return failed(format_error("erasure", noted.error()));
-      replay_due_ = true;  // to advance known_before
+      // Reading the bucket's erasures again advances `known_before`, the time up to which the broker has them
+      // all.
+      replay_due_ = true;
     }
     co_return true;
   }
 
-  // Writes the record unless it exists. An erasure that was repeated from the bucket already has one, perhaps
-  // with another signature.
+  // Writes the object that records an erasure to the bucket, unless it exists. An erasure that was repeated
+  // from the bucket already has one, perhaps with another signature.
   Task<bool> store_record(ErasureRecord& record) {
     if (interrupt_.stopping()) co_return false;
     const std::string key = folder_ + erasure_name(record);
@@ -128,8 +135,9 @@ class ErasureSync {
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 
-  // Repeats the erasures in the bucket that the broker may lack. The previous folder is read too, because a
-  // broker that is restored with a new prefix finds the erasures since its backup under the old prefix.
+  // Repeats the erasures that are recorded in the bucket and that the broker may lack after a restore. The
+  // folder that was last read is read too, because a broker that is restored with a new key prefix finds the
+  // erasures since its backup under the old prefix.
   Task<bool> replay() {
     if (document_.folder != folder_) {
       const bool read = co_await replay_folder(document_.folder);
@@ -191,7 +199,8 @@ class ErasureSync {
     if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
-    // No sink has an empty name, so has_other_lake() here asks whether any sink has a lake of the queue.
+    // Ignores an erasure of a queue that no sink has ever copied. No sink has an empty name, so
+    // has_other_lake() here asks whether any sink has a lake of the queue.
     if (!sink_.unit.mirrors(record->queue) &&
         !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
       co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");
@@ -215,8 +224,9 @@ class ErasureSync {
   const std::string folder_ = erasures_folder(sink_.unit.prefix, sink_.tenant);
   ErasureSyncDocument document_;
   bool replay_due_ = true, replayed_ = false;
-  std::map<std::string, std::string> after_;  // by folder: where a replay that failed continues
-  std::int64_t newest_ = 0;                   // the highest `before` of the records that were repeated
+  // For each bucket folder, the key of the last erasure that was repeated, where a retry continues.
+  std::map<std::string, std::string> after_;
+  std::int64_t newest_ = 0;  // time of the newest erasure that was repeated from the bucket
 };
 
 }  // namespace

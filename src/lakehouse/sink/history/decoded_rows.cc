@@ -39,8 +39,8 @@ std::optional<Uuid> stored_uuid(BytesView bytes) {
   return Uuid{ByteReader(bytes).array<sizeof(Uuid)>()};
 }
 
-// Makes up a message id for a record without identity columns: a UUID of version 8 (RFC 9562) that is the
-// same for every read.
+// Makes up a message id for a record whose file has no column for it: a UUID of version 8 (RFC 9562) that is
+// the same for every read.
 Uuid substitute_id(const lake::Record& record) {
   Uuid id =
       *stored_uuid(xxh3_128(fmt::format("{} {} {}", record.ts, record.offset, record.partition)).view());

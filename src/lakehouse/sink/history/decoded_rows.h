@@ -16,14 +16,15 @@ class DecodedRows {
     std::size_t begin = 0, end = 0;
   };
 
-  // Adds untrusted records until the rows have grown by `step_bytes`, or `next` returns null. Returns true in
-  // the second case; only then may the rows be read. Responses embed payloads as they are, so a record is
-  // rejected unless a push would have accepted it. Errors: those of `next`, corrupt.
+  // Converts untrusted records from `next` into messages, until memory use has grown by `step_bytes` or
+  // `next` returns null. Returns true in the second case; only then may the messages be read. Responses embed
+  // payloads as they are, so a record is rejected unless a push would have accepted it. Errors: those of
+  // `next`, corrupt.
   Result<bool> decode(FunctionRef<Result<const lake::Record*>()> next, std::uint64_t step_bytes);
 
-  // In name order; never empty.
+  // Returns one entry for each partition in the row group, in name order. Never empty.
   const std::vector<Run>& runs() const { return runs_; }
-  // In time order.
+  // Returns the row group's messages of one partition, in time order.
   std::span<const query::Message> of(const Run& run) const {
     return std::span(all_.messages).subspan(run.begin, run.end - run.begin);
   }
@@ -33,11 +34,12 @@ class DecodedRows {
  private:
   query::Messages all_;
   std::vector<Run> runs_;
-  Bytes* buffer_ = nullptr;  // the last one of `all_`
+  Bytes* buffer_ = nullptr;  // the buffer into which the next message's strings are copied
   std::uint64_t bytes_ = 0;
 };
 
-// Appends copies, so that a few messages do not keep their row group in memory.
+// Appends copies of `messages` and their strings to `to`, so that a few messages do not keep their whole
+// decoded row group in memory.
 void copy_messages(std::span<const query::Message> messages, query::Messages& to);
 
 }  // namespace queen::sink

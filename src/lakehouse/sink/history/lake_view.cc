@@ -12,12 +12,13 @@ namespace {
 
 constexpr std::int64_t kLakeCallUs = 15 * kSecondUs, kLakeRequestUs = 10 * kSecondUs;
 constexpr std::uint64_t kWholeObjectBytes = 256 << 10;
-// A file without a hash of its footer is downloaded whole up to this size, so that its SHA-256 can be
-// checked. A merge rewrites larger files with such a hash.
+// A Parquet file for whose footer no hash is stored is downloaded whole up to this size, so that its SHA-256
+// can be checked. Maintenance rewrites larger files, and stores such a hash for them.
 constexpr std::uint64_t kWholeUnhashedBytes = 1 << 20;
 constexpr std::uint64_t kReadAheadBytesMax = 8 << 20;
 constexpr std::size_t kSearchedFilesMax = 32'768;
-constexpr std::uint64_t kTurnBytes = 1 << 20;  // hashed or decoded in one turn
+// Bytes that a read hashes or decodes before it yields the shared thread to other tenants.
+constexpr std::uint64_t kTurnBytes = 1 << 20;
 
 // A cached value is named by an object's key and one of these numbers. Each type of value has its own,
 // because a forged inventory may use one key for several types, and a value must not be read as another type.
@@ -56,7 +57,8 @@ std::string value_name(const TenantReads& tenant, const std::string& key, std::u
   return name;
 }
 
-// Shares the ownership of the entry, so that the value is charged for as long as it is used.
+// Returns a cache entry's value. The result shares the ownership of the entry, so that its memory is charged
+// to the tenant for as long as the value is used.
 Cached<void> value_of(const std::shared_ptr<const ReadCache::Entry>& entry) {
   if (!entry->value) return entry->value;
   return std::shared_ptr<const void>(entry, entry->value->get());
@@ -165,7 +167,8 @@ Task<Result<LakeView::Download>> LakeView::get(const std::string& key, std::opti
   if (!*got.value) co_return Error{Errc::not_found, "no such key"};
 
   out.bytes = std::move(**got.value);
-  out.bytes.shrink_to_fit();  // the size is charged, and a download's buffer grows by doubling
+  // Only the size is charged to the tenant, and a download's buffer grows by doubling.
+  out.bytes.shrink_to_fit();
   out.charge.resize(out.bytes.size());
   traffic.bytes += out.bytes.size();
   co_return out;
@@ -339,7 +342,8 @@ LakeView::Load LakeView::load_layout(const LiveFile& file) {
     const std::string sha256 = co_await sha256_hex(tail->bytes);
     if (sha256 != object.sha256) co_return Error{Errc::corrupt, "its SHA-256 differs from the manifest's"};
   }
-  // The footer is checked against its hash, because wrong bounds in it would hide records without any error.
+  // The Parquet footer is checked against its hash, because wrong column bounds in it would hide records
+  // without any error.
   const BytesView footer =
       BytesView(tail->bytes).substr(size - std::min(size, lake::footer_bytes(tail->bytes).value_or(0)));
   if (!object.footer_sha256.empty() && s3::sha256_hex(footer) != object.footer_sha256)
@@ -374,7 +378,8 @@ LakeView::Load LakeView::decode_rows(Records& records) {
   const AsyncSemaphore::Permit permit = co_await tenant_->decoding.acquire();
   if (const Status in_time = check_deadline(); !in_time) co_return in_time.error();
   const auto rows = std::make_shared<DecodedRows>();
-  const std::uint64_t stored_bytes = records.memory_bytes();  // the caller has charged them
+  // The memory of the still encoded records, which the caller has already charged to the tenant.
+  const std::uint64_t stored_bytes = records.memory_bytes();
   ReadCharge held = charge(0);
   while (true) {
     co_await next_turn();

@@ -7,17 +7,19 @@
 namespace queen::sink {
 namespace {
 
-// From this many ranges, or this many bytes of one, neighbouring row groups are likely to be needed too.
+// A read of the lake fetches neighbouring row groups ahead if it has at least kBulkRanges offset ranges, or
+// once one range has returned kBulkBytes.
 constexpr std::size_t kBulkRanges = 16;
 constexpr std::uint64_t kBulkBytes = 2 << 20;
 
-// Visits the records of one partition from an offset on, in the files of a span of time.
+// Visits the records of one partition from the offset `from` on, in the lake's files that overlap `times`.
 struct PartitionWalk {
   LakeView& view;
   std::string_view partition;
   TimeSpan times;
   std::uint64_t from = 0;
-  // Gets the records of one row group, at least one. Returns whether it wants more.
+  // Is called with the partition's wanted messages in one row group, at least one. Returns whether to go on
+  // to the next.
   std::function<bool(std::span<const query::Message>)> visit;
 
   bool may_be_in(const LiveFile& file) const {
@@ -48,7 +50,8 @@ struct PartitionWalk {
     return {std::ranges::find_if(run, wanted), run.end()};
   }
 
-  // Returns whether `visit` wants more.
+  // Calls `visit` with the partition's messages in each row group of `file`. Returns whether `visit` wants
+  // more.
   Task<Result<bool>> walk_file(const LiveFile& file) const {
     const auto layout = co_await view.layout(file);
     if (!layout) co_return layout.error();
@@ -56,8 +59,8 @@ struct PartitionWalk {
     for (std::size_t i = 0; i < (*layout)->groups.size(); ++i)
       if (may_be_in((*layout)->groups[i])) groups.push_back(i);
 
-    // The name bounds of a row group are truncated, so they cannot tell long names with a common prefix
-    // apart. For such a name, the first row group is found by a binary search of the decoded records.
+    // A row group's bounds on partition names are truncated, so they cannot tell long names with a common
+    // prefix apart. For such a name, the first row group is found by a binary search of the decoded records.
     std::size_t low = 0, high = partition.size() + 4 > lake::kBoundBytesMax ? groups.size() : 0;
     while (low < groups.size()) {
       const bool searching = low < high;
@@ -90,7 +93,7 @@ Task<Status> walk_partition(PartitionWalk walk) {
   co_return Status();
 }
 
-// Reads several ranges in the order of the files, so that each row group is loaded once.
+// Reads several offset ranges from the lake in the order of its files, so that each row group is loaded once.
 class RangeReader {
  public:
   RangeReader(LakeView& view, std::span<const query::LakeRange> ranges, std::uint64_t bytes_max)
@@ -126,9 +129,11 @@ class RangeReader {
     query::LakeMessages out;
     std::uint64_t bytes = 0;
     bool full = false;
-    std::optional<std::uint64_t> found = {};  // the offset that came instead of next()
+    // If the lake has a gap at the next wanted offset, the offset after it.
+    std::optional<std::uint64_t> found = {};
     std::optional<Error> error = {};
-    std::optional<std::size_t> unplanned = 0;  // the first extent that plan() has not considered, if any
+    // Position of the partition's first index entry that is not yet scheduled for reading; unset if all are.
+    std::optional<std::size_t> unplanned = 0;
 
     bool empty() const { return out.read.messages.empty(); }
     std::uint64_t next() const { return out.start + out.read.messages.size(); }
@@ -140,7 +145,8 @@ class RangeReader {
     Extent extent;
   };
 
-  // Adds a step for each extent that may have messages of `read`, up to its share of `planned_extents`.
+  // Looks up the partition of `read` in the lake's index, and schedules each entry that may have wanted
+  // messages for reading, up to this range's share of Bounds::planned_extents.
   Task<void> plan(Read& read) {
     const TimeSpan times = view_.live(read.range.times);
     Result<Extents> extents =
@@ -158,16 +164,18 @@ class RangeReader {
       }
       Extent extent = (*extents)[i];
       if (extent.slice == 0 || extent.last < read.next()) continue;
-      extent.slice = slice = std::max(slice, extent.slice);  // sorting must keep the order of one partition
+      // The index entries are later sorted by their group of files (`slice`), which must not reorder one
+      // partition.
+      extent.slice = slice = std::max(slice, extent.slice);
       extent.times = extent.times.within(times);
       steps_.push_back({&read, extent});
       --left;
     }
   }
 
-  // Plans and reads further extents until the read has a message. An extent may have the wanted offset only
-  // in rows that a restore has abandoned, so nothing is known to be missing until every extent has been
-  // tried.
+  // Follows further entries of the partition index until `read` has a message. An entry may have the wanted
+  // offset only in rows that a restore from a backup has removed from the log, so nothing is known to be
+  // missing until every entry has been tried.
   Task<void> read_until_found(Read& read) {
     while (read.empty() && read.unplanned && !read.done() && bytes_ < bytes_max_) {
       co_await plan(read);
@@ -194,8 +202,9 @@ class RangeReader {
     steps_.clear();
   }
 
-  // Hides the bucket's latency: loads the first row group of the next steps together, as far as the average
-  // message so far says that they will be needed. Returns the first step that it left out.
+  // Hides the bucket's latency by loading, concurrently, the first row group for each of the scheduled index
+  // entries from `steps_[i]` on. It goes as far as the average message size so far says that they will be
+  // needed. Returns the position of the first entry that it left out.
   Task<std::size_t> prefetch(std::size_t i) {
     constexpr std::uint64_t kCacheBytesEach = 8 << 20;
     const std::uint64_t each = bytes_ / count_ + 1;
@@ -214,11 +223,13 @@ class RangeReader {
       loads.push_back(
           walk_partition({view_, read.range.partition, extent.times, first, [](auto) { return false; }}));
     }
-    if (loads.size() > 1) co_await when_all(std::move(loads));  // errors are reported later, by the steps
+    // Errors of prefetching are ignored, because the real reads of these row groups report them.
+    if (loads.size() > 1) co_await when_all(std::move(loads));
     co_return i;
   }
 
-  // Returns whether the read wants more.
+  // Appends to `read` those of `messages` that continue its offsets and fit its limits. Returns whether it
+  // wants more.
   bool take(Read& read, std::span<const query::Message> messages) {
     while (!messages.empty() && !read.done()) {
       std::size_t count = 0;
@@ -269,7 +280,7 @@ class RangeReader {
   const std::uint64_t bytes_max_;
   std::vector<Read> reads_;
   std::vector<Step> steps_;
-  std::uint64_t bytes_ = 0, count_ = 0;  // of all messages so far
+  std::uint64_t bytes_ = 0, count_ = 0;  // size and number of the messages collected for all ranges
 };
 
 }  // namespace

@@ -13,12 +13,12 @@
 
 namespace queen::sink {
 
-// A value is shared with the cache, which may evict it while it is in use.
+// A value from the cache of lake reads, or an error. It stays valid even if the cache evicts it.
 template <class T>
 using Cached = Result<std::shared_ptr<const T>>;
 
-// Counts bytes in a tenant's account while it exists. The account is shared because a cached value may
-// outlive its tenant's sink. It may be destroyed on any thread.
+// Charges bytes to a tenant's memory account for as long as this object exists. The account is shared because
+// a cached value may outlive its tenant's sink. It may be destroyed on any thread.
 class ReadCharge {
  public:
   ReadCharge() = default;
@@ -37,7 +37,8 @@ class ReadCharge {
   }
 
   void resize(std::uint64_t bytes) {
-    account_->lake_bytes += static_cast<std::int64_t>(bytes - std::exchange(bytes_, bytes));  // modulo 2^64
+    // The unsigned difference wraps around when the charge shrinks, and the cast makes it negative.
+    account_->lake_bytes += static_cast<std::int64_t>(bytes - std::exchange(bytes_, bytes));
   }
 
  private:
@@ -45,48 +46,55 @@ class ReadCharge {
   std::uint64_t bytes_ = 0;
 };
 
-// What the reads of one configuration of a tenant's sink share.
+// The state that a tenant's reads of its lake share. It is replaced when the settings of the tenant's sink
+// change.
 struct TenantReads {
-  const std::shared_ptr<broker::HeldAccount> account;  // its tenant owns the values in the cache
-  const std::weak_ptr<void> replica;                   // see ReadAccount
-  const std::uint64_t id;                              // starts the names of those values
+  // The memory account to which the tenant's cached values are charged.
+  const std::shared_ptr<broker::HeldAccount> account;
+  const std::weak_ptr<void> replica;  // expires when this node's replica for the tenant is closed
+  // Unique prefix of the cache keys of these reads, so that values from older sink settings are never found.
+  const std::uint64_t id;
   const std::weak_ptr<TenantLake> lake;
   AsyncSemaphore calls, requests;
-  AsyncSemaphore decoding;  // one row group at a time, because its size is known only afterwards
+  // Lets a tenant decode only one row group at a time, because its decoded size is known only afterwards.
+  AsyncSemaphore decoding;
 };
 
-// No key of a lake gets a second content, so no value is ever invalidated.
+// A node's cache for reads of the lake. No object in a lake is ever overwritten with other content, so no
+// value is ever invalidated.
 struct ReadCache {
   struct Traffic {
     std::atomic<std::uint64_t> requests{0}, bytes{0};
   };
-  // A value, or why it cannot be decoded.
+  // A cached value, or the cached error that says why it cannot be decoded.
   struct Entry {
     Cached<void> value;
     std::int64_t expires_us;
     ReadCharge charge;
   };
 
-  // Whether the tenant may take `more` bytes outside the cache. It may while the node has room, and always up
-  // to an equal share, so that a slow bucket holds back only its own tenant. Errors: busy.
+  // Checks whether the tenant's reads may use `more` bytes of memory outside the cache. They may while the
+  // node has room, and always up to an equal share, so that a slow bucket holds back only its own tenant.
+  // Errors: busy.
   Status admit(const TenantReads& tenant, std::uint64_t more) const;
-  // Returns how much the tenant may have in the cache: what its account leaves, and nothing once its sink or
-  // replica is gone. Takes the store's lock.
+  // Returns how many bytes the tenant may have in the cache: what its memory quota leaves, and nothing once
+  // its sink or replica is gone. Takes the store's lock.
   std::uint64_t share_of(const TenantReads& tenant) const;
-  // Evicts the tenant's values beyond share_of(). Repeats that for all tenants every second, because a share
-  // shrinks as the tenant's account fills.
+  // Evicts the tenant's cached values beyond share_of(). Repeats that for all tenants every second, because a
+  // share shrinks as the tenant uses more memory elsewhere.
   void trim(const TenantReads& tenant);
 
   Executor& executor;
   const std::uint64_t bytes_max;
   FairPool turns{executor};
   FairCache<const Entry> values{bytes_max};
-  std::map<std::string, std::shared_ptr<TenantReads>> tenants = {};  // a call may outlive its entry
-  // The values that are being loaded, by name, each with the other calls that wait for it.
+  // By tenant name. Shared, because a read in progress may outlive its entry.
+  std::map<std::string, std::shared_ptr<TenantReads>> tenants = {};
+  // The values that are being loaded into the cache, by name, each with the other reads that wait for it.
   std::map<std::string, std::vector<Completer<Cached<void>>>*> loading = {};
   Traffic index = {}, data = {};
-  // Set while the timer of trim() is pending. The timer holds it weakly, and does nothing if the cache is
-  // gone.
+  // Set while the timer for the periodic eviction is pending. The timer holds it weakly, and does nothing if
+  // the cache is gone.
   std::shared_ptr<const bool> trim_timer = {};
 };
 

@@ -20,8 +20,8 @@ void append_page(FilePage& page, FilePage more) {
   std::ranges::move(more.lost, std::back_inserter(page.lost));
 }
 
-// Returns the inventory's entry for `page`, without a key. Lost ranges have no times, so they count as if
-// they were at `lost_ts`.
+// Returns the size and time bounds of one page of the list of live files, without a key. Ranges of lost
+// offsets have no times, so they count as if they were at `lost_ts`.
 PageEntry describe_page(const FilePage& page, std::int64_t lost_ts) {
   PageEntry out{
       .key = "", .min_ts = lost_ts, .max_ts = page.lost.empty() ? 0 : lost_ts, .entries = page.size()};
@@ -80,8 +80,9 @@ Task<JobResult<void>> Draft::open() {
   co_return co_await add_windows();
 }
 
-// Adds the files of the windows that the inventory does not have yet. It reads their manifests newest first
-// and uploads each page that fills, so a backlog of any length takes one page of memory.
+// Adds the files of the windows that were committed since the inventory (the list of live files) was last
+// written. It reads their manifests newest first and uploads each page that fills, so a backlog of any length
+// takes one page of memory.
 Task<JobResult<void>> Draft::add_windows() {
   const bool first = pointer.inventory.empty();
   const std::size_t at = inventory.pages.size();
@@ -183,8 +184,8 @@ Task<JobResult<void>> Draft::replace(std::vector<LiveFile> inputs, std::vector<L
   co_return JobResult<void>();
 }
 
-// Splits `content` into pages and uploads them. Lost ranges go first, so that a reader in lake order knows
-// them before it meets their gaps.
+// Splits `content`, a list of data files and lost offset ranges, into pages and uploads them. Lost ranges go
+// first, so that a reader who goes through the pages in order knows them before it meets their gaps.
 Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, std::int64_t max_ts) {
   std::vector<PageEntry> out;
   for (std::size_t next = 0; next < content.size();) {
@@ -202,8 +203,9 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
 
     if (part.lost.empty()) continue;
     part.files.clear();
-    // Lost ranges get a second copy, because a repair cannot recover them from the table. The line break
-    // gives the copy a key of its own even if the page has no files.
+    // A page's ranges of lost offsets get a second copy, because a repair cannot recover them from the
+    // Iceberg table. Keys are content hashes, so the line break gives the copy a key of its own even if the
+    // page has no files.
     key = co_await upload_json(*this, encode(part) + "\n");
     if (!key) co_return tl::unexpected(std::move(key.error()));
     out.back().lost_copy.emplace(std::move(*key));
@@ -211,7 +213,8 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
   co_return out;
 }
 
-// Uploads the changed pages. Neighbours that fit in one page are joined, so pages stay half full on average.
+// Uploads the changed pages of the list of live files. Neighbours that fit in one page are joined, so pages
+// stay half full on average.
 Task<JobResult<void>> Draft::store_pages() {
   const std::vector<PageEntry>& pages = inventory.pages;
   std::vector<PageEntry> stored;

@@ -15,10 +15,12 @@ namespace {
 
 using store::LakeErasureState;
 
-// After this long the scan commits its progress, and other queues get their turn.
+// After this long, a scan of a table for records to erase commits its progress, and other queues get their
+// turn.
 constexpr std::int64_t kErasureSliceUs = 120 * kSecondUs;
 
-// Returns the erasures that are recorded in the bucket, and whose records no later window can have.
+// Returns the erasures that can now be applied to the table: they are recorded in the bucket, and all records
+// that they cover have already reached the lake.
 std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t complete_through) {
   std::vector<TableErasure> due;
   for (const auto stage : {store::ErasureStage::running, store::ErasureStage::kept})
@@ -73,13 +75,17 @@ bool may_have_keys(const ManifestObject& object, const Committed& pointer) {
   return column != object.statistics.end() && std::cmp_less(column->null_count, object.records);
 }
 
-// A keyed topic names a partition in one of these ways if its key is not a valid name (docs/guides/kafka.md).
+// Prefixes of the partition names that a Kafka topic with one partition per key generates if a key is not a
+// valid name (docs/guides/kafka.md).
 constexpr std::string_view kHexKeyPrefix = "hex:", kHashedKeyPrefix = "xxh3:";
 
-// The scan removes rows by their partition. The lake belongs to the queue's name, though, and an earlier
-// queue of that name may have kept the entity's records elsewhere, as a numbered topic does. Removing those
-// by their key would leave holes that no reader of the lake could tell from a loss. So the scan only looks
-// for them, and the erasure ends as `incomplete` if there are any.
+// Scans a table's files, and removes the rows of erased partitions.
+//
+// A partition often stands for one entity. The lake belongs to the queue's name, though, and an earlier queue
+// of that name may have kept the entity's records in other partitions, with the entity as their key, as a
+// Kafka topic with numbered partitions does. Removing those would leave holes that no reader of the lake
+// could tell from a loss. So the scan only looks for them, and the erasure ends as `incomplete` if there are
+// any.
 //
 // The scan's progress is a time, not a file, so that it stays true when a merge replaces files.
 class ErasureScan {
@@ -107,8 +113,9 @@ class ErasureScan {
     }
   }
 
-  // Chooses the erasures that this scan serves. If an earlier scan is being resumed, new erasures wait for
-  // the next one; a steady stream of them would otherwise keep sending the scan back to the first file.
+  // Chooses the erasures that this scan of the table's files serves. If an earlier scan is being resumed, new
+  // erasures wait for the next one; a steady stream of them would otherwise keep sending the scan back to the
+  // first file.
   void select() {
     const bool resumes = std::ranges::any_of(erasures_, &TableErasure::scanning);
     if (!resumes)
@@ -146,8 +153,8 @@ class ErasureScan {
       changed = changed || erasure != earlier;
     }
 
-    // The window is an erasure even if no live file had a record, because the files of older snapshots may
-    // have some, and only this operation drops those snapshots.
+    // The commit has the operation `erase` even if no live file had a record to erase, because the files of
+    // older Iceberg snapshots may have some, and only this operation drops those snapshots.
     if (changed) draft_.operation = Operation::erase;
     co_return result_;
   }
@@ -156,18 +163,20 @@ class ErasureScan {
   struct Target {
     TableErasure* erasure;
     std::int64_t requested_at = 0;
-    std::optional<std::int64_t> keys_elsewhere_before = {};  // see query::ErasureReads
+    // The time before which rows of other partitions may have the erased partition's name as their key; unset
+    // if none can.
+    std::optional<std::int64_t> keys_elsewhere_before = {};
     bool key_remains = false;
     std::int64_t unreadable_from = INT64_MAX;
-    std::uint64_t dropped = 0;  // from the current file
+    std::uint64_t dropped = 0;  // rows that were erased from the file that is being rewritten
 
     bool overlaps(const auto& part) const {
       return part.max_ts >= erasure->clean_before && part.min_ts < erasure->before;
     }
   };
 
-  // Rewrites files in lake order until the time or the draft is used up. Returns the earliest time of the
-  // files that it has not reached.
+  // Rewrites the files that may have erased records, oldest first, until the time limit or the limit on files
+  // per commit is reached. Returns the earliest time of the files that it has not reached.
   Task<std::int64_t> scan() {
     const std::int64_t until = draft_.context.now_us() + kErasureSliceUs;
     const std::vector<PageEntry>& pages = draft_.inventory.pages;
@@ -184,8 +193,8 @@ class ErasureScan {
         for (const PageEntry& later : std::span(pages).subspan(index + 1))
           rest = std::min(rest, later.min_ts);
 
-        // The time limit applies only once the progress would move, or the next pass would read the same
-        // files.
+        // The scan's progress is stored as a time. So its time limit applies only once that progress would
+        // move; otherwise the next scan would read the same files again.
         const bool advanced = rest > earliest_end_;
         if (draft_.stopped() || draft_.full() || (advanced && draft_.context.now_us() > until))
           co_return rest;
@@ -219,28 +228,30 @@ class ErasureScan {
     }
   }
 
-  // Returns whether the row is erased, and counts it.
+  // Returns whether an erasure covers the record, and if so counts it as dropped from the current file.
   bool take_erased(const lake::Record& record) {
     const auto target = targets_.find(record.partition);
     if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
-    // After a restore, `before` may have been moved past the request, to cover messages made from erased
-    // data. The rows that the restore abandoned in that time are no such messages, and they have no other
-    // copy.
+    // After a restore, an erasure's time limit may have been moved past the time of its request, to cover
+    // messages made from erased data. Rows of that extra time which the restore removed from the log are no
+    // such messages, and have no other copy, so they are kept.
     if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
       return false;
     ++target->second.dropped;
     return true;
   }
 
-  // Whether rows of the times [first, last] may be from a queue that kept the entity in other partitions. An
-  // abandoned log may have had such a queue at any time.
+  // Returns whether rows of the times [first, last] may be from an earlier queue of this name, which kept the
+  // erased entity's records in other partitions. A log that a restore has replaced may have had such a queue
+  // at any time.
   bool may_be_elsewhere(const Target& target, std::int64_t first, std::int64_t last) const {
     if (!target.keys_elsewhere_before || first >= target.requested_at) return false;
     const auto overlaps = [&](const AbandonedSpan& span) { return span.from <= last && first < span.to; };
     return first < *target.keys_elsewhere_before || std::ranges::any_of(draft_.pointer.abandoned, overlaps);
   }
 
-  // For a row that is not erased, notes whether its key names an erased partition.
+  // For a row that is not erased, notes whether its message key is the name of an erased partition. That
+  // erasure then ends as incomplete.
   void note_key(const lake::Record& record) {
     const std::optional<BytesView> key = MessageContent::of(record.payload).key;
     if (!key) return;
@@ -266,10 +277,10 @@ class ErasureScan {
 
   Draft& draft_;
   std::vector<TableErasure>& erasures_;
-  std::map<std::string_view, Target> targets_;  // by partition
-  std::int64_t earliest_end_ = INT64_MAX;       // the lowest max_ts of the files that were read
+  std::map<std::string_view, Target> targets_;  // the erasures that this scan serves, by partition name
+  std::int64_t earliest_end_ = INT64_MAX;  // the earliest end time among the files that this scan has read
   bool has_generated_names_ = false;
-  JobResult<void> result_;  // the first error
+  JobResult<void> result_;  // the first error that the scan of the files has met
 };
 
 }  // namespace

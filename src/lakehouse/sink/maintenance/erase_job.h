@@ -26,18 +26,21 @@
 
 namespace queen::sink {
 
-// Tells the broker how far earlier windows and the sweep have taken each erasure. `swept_k` is
-// MaintenanceState::swept_k. Call it in every pass, before any job.
+// Tells the broker which erasures have had their records removed from the table, and for which the old files
+// are deleted too. The files that windows up to number `swept_k` removed have been deleted. Call it in every
+// round of maintenance, before any job.
 Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);
 
-// Rewrites the files that have erased records, for some minutes at most. A file that cannot be read is an
-// error, but holds up only the erasures that it may concern, and the draft stays valid.
+// Rewrites the table's files that have erased records, for some minutes at most. A file that cannot be read
+// is an error, but holds up only the erasures that it may concern, and the changes in `draft` can still be
+// committed.
 Task<JobResult<void>> erase_records(Draft& draft);
 
-// Returns whether an erasure is waiting for the table, or is under way in it.
+// Returns whether an erasure of a partition is ready to be applied to the table's files, or is being applied.
 bool has_due_erasures(const Draft& draft);
 
-// Ends the erasures up to `complete_through` (µs) of a queue that has no window.
+// For a queue that has committed nothing to the lake, reports the erasures with a time up to
+// `complete_through` (µs) as done.
 Task<void> erase_from_empty_lake(QueueContext& context, std::int64_t complete_through);
 
 }  // namespace queen::sink

@@ -10,13 +10,15 @@ namespace {
 
 constexpr std::size_t kSkippedSpansMax = 16;
 
-// The number of extents above which a segment is pushed down to its children. The root is small, because
-// every pass rewrites it. Siblings get different capacities, so that they do not all fill at once.
+// Returns how many entries a node of the partition index holds before they are pushed down to its children.
+// The root is small, because every update rewrites it. Siblings get different capacities, so that they do not
+// all fill at once.
 std::size_t capacity_of(const IndexSegment& node) {
   return node.level == 0 ? 4096 : kSegmentExtentsMax / 2 + node.prefix * 40'503 % (kSegmentExtentsMax / 2);
 }
 
-// Works on a copy of the index. Holds about two segments for each level, and one row group.
+// Adds new data files to a copy of the partition index. It holds about two index segments for each level of
+// the trie in memory, and one row group.
 class Indexer {
  public:
   explicit Indexer(Draft& draft) : index(draft.inventory.index), draft_(draft), sink_(draft.context.sink) {}
@@ -37,13 +39,13 @@ class Indexer {
   }
 
   PartitionIndex index;
-  bool damaged = false;               // a segment of the index is damaged
-  std::optional<RunStop> unreadable;  // why a file was skipped
+  bool damaged = false;               // a stored segment of the partition index is missing or corrupt
+  std::optional<RunStop> unreadable;  // why a data file could not be read, and so was not indexed
 
  private:
-  // Returns whether to index the files from `oldest` on now. Every commit is followed by another pass, so if
-  // no other job has work, the index waits until they span a maintenance interval. Otherwise each ordinary
-  // window would cause a maintenance window.
+  // Returns whether to index the files from `oldest` on now. If no other maintenance job has anything to
+  // commit, indexing waits until the new files span a maintenance interval. Otherwise each commit of records
+  // would cause a second commit for the index.
   bool worth_a_window(const LiveFile& oldest) const {
     return draft_.operation != Operation::append ||
            oldest.min_ts <= draft_.complete_through - sink_.node.maintenance_interval_us;
@@ -60,8 +62,8 @@ class Indexer {
 
       for (const LiveFile& file : page->files) {
         if (file.max_ts < from_) continue;
-        // The index records its progress as a time. The outputs of a merge share their times, so a pass
-        // cannot end between them.
+        // The index records its progress as a time. The output files of a merge share their time bounds, so
+        // indexing cannot stop between them.
         const bool full =
             (bytes >= draft_.bounds().indexed_bytes || files >= draft_.bounds().indexed_files) &&
             file.min_ts >= index.before;
@@ -108,8 +110,8 @@ class Indexer {
     co_return JobResult<void>();
   }
 
-  // Gives `bytes` to the scan, and adds the extents of its next records to `found_`. Returns whether the file
-  // has more records.
+  // Gives the downloaded `bytes` of a data file to its reader, `scan`, and adds index entries for the next
+  // records to `found_`. Returns whether the file has more records.
   Result<bool> add_records(FileScan& scan, Result<Bytes> bytes) {
     constexpr std::size_t kStepBytes = 4 << 20, kRecordBytes = 256;
     if (!bytes) return bytes.error();
@@ -142,7 +144,8 @@ class Indexer {
     index.skipped.back() = index.skipped.back().joined(times);
   }
 
-  // The inner error means that the object is missing or too short.
+  // Downloads a byte range of an object, retrying transient errors. The inner error means that the object is
+  // missing or too short; the outer one ends the job.
   Task<JobResult<Result<Bytes>>> download(const std::string& key, s3::ByteRange range) {
     constexpr int kRangeNotSatisfiable = 416;
     using Got = JobResult<Result<Bytes>>;
@@ -184,8 +187,8 @@ class Indexer {
     co_return co_await insert(0, std::exchange(found_, Extents()));
   }
 
-  // Adds `extents` to their segment at `level`, or to its children if it overflows. They are not empty, and
-  // all belong to the same segment.
+  // Adds entries to their node of the partition index at `level`, or to its children if it overflows.
+  // `extents` is not empty, and all belong to the same node.
   Task<JobResult<void>> insert(std::uint32_t level, Extents extents) {
     IndexSegment node{level, IndexSegment::prefix_of(extents.front().hash, level)};
     const auto stored = std::ranges::find_if(index.segments, [&](const IndexSegment& one) {
@@ -248,8 +251,8 @@ Task<JobResult<void>> index_files(Draft& draft, CheckIndex check) {
     draft.inventory.index = std::move(index);
   };
 
-  // A job that failed half way has removed files without setting an operation. Indexing would set one, and so
-  // have that draft committed.
+  // A maintenance job that failed half way has removed files from `draft` without setting its operation.
+  // Indexing is then skipped, because it would set one, and so have the half-done change committed.
   if (draft.operation == Operation::append && !draft.removed.empty()) co_return JobResult<void>();
   if (!draft.context.sink.calls.reads_beyond_retention(draft.context.queue)) {
     use({});

@@ -29,7 +29,8 @@ Task<JobResult<ObjectKeys>> missing_among(QueueContext& context, Lease& lease, s
   co_return missing;
 }
 
-// Gathers consecutive files of one Iceberg partition, or of one day if they have none, and merges them.
+// Goes through a table's files, gathers the consecutive ones of each Iceberg partition (or of each day, if
+// they are unpartitioned), and merges them.
 class PartitionScan {
  public:
   PartitionScan(Draft& draft, std::int64_t merge_before) : draft_(draft), merge_before_(merge_before) {}
@@ -63,7 +64,7 @@ class PartitionScan {
   }
 
  private:
-  // The file's partition spec, and the start of its hour or day.
+  // Returns how the file is partitioned in the Iceberg table, and the start of its hour or day.
   std::pair<iceberg::Partitioning, std::int64_t> period_of(const LiveFile& file) const {
     const auto wanted = partitioning_for(draft_.context.sink.unit.align);
     const auto spec = iceberg::fit_partitioning(wanted, file.min_ts, file.max_ts);
@@ -97,12 +98,13 @@ class PartitionScan {
   const std::int64_t merge_before_;
   std::vector<LiveFile> group_;
   std::int64_t unfinished_from_ = INT64_MAX;
-  JobResult<void> result_;  // the first error
+  JobResult<void> result_;  // the first error that merging has met
 };
 
 }  // namespace
 
-// Files expire only from the start of the lake order, so that no partition gets a gap between its records.
+// Only the oldest files expire, up to the first that must stay, so that no partition gets a gap between its
+// records.
 Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy) {
   std::int64_t& expired_before = draft.inventory.expired_before;
   const bool drops = policy.drop_before > expired_before && policy.drop_before <= draft.complete_through;
@@ -158,7 +160,8 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
 }
 
 Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
-  // If the typed columns, the schemas or readBeyondRetention have changed, old files may need rewriting too.
+  // If the user-defined columns, the stored schemas or readBeyondRetention have changed, old files may need
+  // rewriting too, so merging starts again from the oldest.
   const std::uint32_t columns_hash =
       hash_of(draft.pointer.columns) + (draft.decodes ? 2 * (draft.pointer.decoding.schema_row + 1) : 0) +
       (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);

@@ -7,14 +7,16 @@
 
 namespace queen::sink {
 
-// Removes the files whose records are all older than the retention, or than the request to drop the table.
+// Removes the table's files whose records are all older than its retention, or than an operator's request to
+// drop the table.
 Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy);
 
-// Removes the files that are not in the bucket.
+// Removes the files that no longer exist in the bucket from the table's list of live files.
 Task<JobResult<void>> remove_missing_files(Draft& draft);
 
 // Merges the files of each Iceberg partition from the time `schedule.merged_before` on, and advances that
-// time. A partition that fails does not stop the others, so the draft may be worth committing after an error.
+// time. A partition that fails does not stop the others, so the changes in `draft` may be worth committing
+// after an error.
 Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
 
 // Checks that files of the table exist in the bucket: the `known` missing ones, the oldest, which a lifecycle

@@ -15,21 +15,23 @@
 namespace queen::sink {
 namespace {
 
-// How soon an operator's request is noticed.
+// How often the KV row with an operator's requests for a table is read.
 constexpr std::int64_t kPolicyPollUs = 10 * kSecondUs;
 constexpr std::int64_t kTurnPollUs = 100'000;
 
-// Bounds the delay if a setting changes while the table of a deleted queue is idle.
+// The longest that the table of a deleted queue goes without maintenance, so that changed settings take
+// effect.
 constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
 
-// `message` may name a tenant's queue. The node's job list is shared by all tenants, so it gets a fixed text.
+// Records a failure of table maintenance in the queue's status. `message` may name a tenant's queue, so the
+// node's list of jobs, which all tenants share, gets a fixed text instead.
 void record_failure(QueueContext& context, const std::string& message) {
   context.record_error("maintenance_failed", message);
   if (Job* job = context.sink.shared.job) job->fail("a pass failed; see the status of the sink");
 }
 
-// Visits the KV rows under `prefix`, which are table policies or maintenance states. A policy is parsed as a
-// state too, and then has only the queue's name.
+// Visits the KV rows under `prefix`, which hold either a TablePolicy or a MaintenanceState for each queue.
+// Both are parsed as a MaintenanceState; from a TablePolicy that yields only the queue's name.
 Task<std::optional<CallError>> each_maintenance_row(
     BrokerCalls& calls, std::string prefix,
     std::function<void(const MaintenanceState&, std::uint64_t version)> visit) {
@@ -65,8 +67,8 @@ class Maintainer::Pass {
     const bool periodic = job_.now_us() >= schedule_.pass_at_us;
     if (!periodic && !owner_.context_.maintenance_wanted) co_return;
 
-    // The queues of a sink run one pass at a time. A deleted queue does not wait for its turn, because its
-    // run is blocked until the pass ends, and must notice if the queue is created again.
+    // Only one queue of a sink is maintained at a time. A deleted queue does not wait for its turn, because
+    // its task is blocked until this maintenance ends, and must notice if the queue is created again.
     while (!job_.sink.maintenance.available()) {
       if (job_.interrupt.any() || owner_.context_.absent) co_return;
       co_await job_.interrupt.pause(kTurnPollUs);
@@ -102,15 +104,17 @@ class Maintainer::Pass {
     return result.has_value();
   }
 
-  // Reads the queue's table policy, maintenance state and typed columns. Returns false if the call fails. A
-  // corrupt row counts as absent, which is safe: without it, nothing expires and nothing is deleted.
+  // Reads the KV rows with the operator's policy for the table, the progress of its maintenance, and its
+  // user-defined columns. Returns false if the call fails. A corrupt row counts as absent, which is safe:
+  // without it, nothing expires and nothing is deleted.
   Task<bool> load_documents() {
     std::vector<machine::KvOp> ops{kv_get(table_policy_key(job_.queue)), kv_get(state_key()),
                                    kv_get(columns_key(job_.queue))};
     const auto read = co_await job_.sink.calls.kv(std::move(ops));
     if (!read || read->ops.size() != 3) co_return false;
 
-    // A change of the typed columns is committed by a maintenance window, because an idle queue has no other.
+    // Maintenance commits a change of the user-defined columns, because an idle queue makes no other commit
+    // that could carry it.
     if (const auto& row = read->ops[2].row; row && !from_.pointer.dropped) {
       const auto wanted = parse_columns_document(row->value);
       if (wanted && *wanted != from_.pointer.columns && lake::check_evolution(from_.pointer.columns, *wanted))
@@ -120,8 +124,9 @@ class Maintainer::Pass {
     if (const auto& row = read->ops[0].row) {
       policy_ = parse_table_policy(row->value).value_or(TablePolicy());
       policy_version_ = row->version;
-      // An operator's request concerns the records up to its own time, which may not be in the lake yet. So a
-      // pass starts when the policy changes, and again when the lake has reached the time of that change.
+      // An operator's request for the table concerns the records up to its own time, which may not be in the
+      // lake yet. So maintenance starts when the request's KV row changes, and again when the lake has
+      // reached the time of that change.
       const bool reached = row->updated_at <= from_.complete_through;
       if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
         owner_.context_.maintenance_wanted = true;
@@ -137,7 +142,8 @@ class Maintainer::Pass {
     co_return true;
   }
 
-  // If the write fails, a later pass repeats the work.
+  // Writes the progress of the table's maintenance to its KV row. If that fails, later maintenance repeats
+  // the work.
   Task<void> store_state() {
     std::vector<machine::KvOp> ops{kv_put(state_key(), encode(state_), std::nullopt)};
     const auto written = co_await owner_.lease_.write_fenced(std::move(ops));
@@ -162,7 +168,8 @@ class Maintainer::Pass {
     known = std::move(*missing);
   }
 
-  // A sweep lists every file, so a large table is swept less often: at about one LIST in ten seconds.
+  // Returns how long after marking the table its unreferenced objects are deleted. That lists every file, so
+  // a large table waits longer than the grace period, to average about one LIST in ten seconds.
   std::int64_t sweep_delay_us() const {
     constexpr std::uint64_t kFilesPerStep = 10'000;
     constexpr std::int64_t kStepUs = 100 * kSecondUs;
@@ -171,9 +178,11 @@ class Maintainer::Pass {
                     static_cast<std::int64_t>(files / kFilesPerStep) * kStepUs);
   }
 
-  // Returns whether the sweep must wait for the table's entry in Glue. Readers who find the table there get
-  // the grace period too, from when the entry is seen to have reached the mark. Erasures depend on the sweep,
-  // so this wait is limited. The limit counts from the stored mark, so that a new owner does not renew it.
+  // Returns whether the deletion of unreferenced files must wait, because the table's entry in Glue may still
+  // lead readers to them. Those readers get the grace period too, from when the entry is seen to name the
+  // snapshot that was marked for garbage collection. Erasures depend on the deletion, so this wait is
+  // limited. The limit counts from the stored time of marking, so that a new owner of the queue does not
+  // renew it.
   bool waits_for_glue() {
     if (job_.sink.glue == nullptr) return false;
     const std::uint64_t reached_k = owner_.context_.glue_k >= state_.marked_k ? state_.marked_k : 0;
@@ -184,7 +193,8 @@ class Maintainer::Pass {
     return from_.now - sweep_delay_us() - job_.sink.unit.glue.wait_us < state_.marked_at;
   }
 
-  // Sweeps if the mark is older than the grace period, and then marks the current table if it has changed.
+  // Collects a table's garbage. If a snapshot was marked more than the grace period ago, it deletes the
+  // objects that were unreferenced then. It then marks the current snapshot if the table has changed.
   Task<void> mark_and_sweep() {
     const Committed& pointer = from_.pointer;
     const bool changed = pointer.table != state_.table || pointer.inventory != state_.inventory;
@@ -192,9 +202,9 @@ class Maintainer::Pass {
 
     if (state_.marked_k != 0) {
       if (waits_for_glue() || from_.now - sweep_delay_us() < state_.marked_at) co_return;
-      // A late PUT may have put back an old version hint, whose metadata the sweep deletes. TableWriter
-      // corrects that by writing the hint a second time, but the runs of a deleted queue end too soon for
-      // that.
+      // A late PUT may have put back an old version-hint.text, which names Iceberg metadata that is about to
+      // be deleted. TableWriter corrects that by writing the file a second time, but work on a deleted queue
+      // ends too soon for that, so it is written here.
       if (owner_.context_.absent && !pointer.dropped) {
         TableStore store(job_, owner_.lease_);
         const bool hinted = co_await store.write_hint(pointer.table);
@@ -209,27 +219,27 @@ class Maintainer::Pass {
     }
 
     state_.marked_k = changed ? pointer.k : 0;
-    state_.marked_at = 0;  // stands for the log time at which the row is written
+    state_.marked_at = 0;  // 0 stands for the log time at which this state is stored
     state_.table = pointer.table;
     state_.inventory = pointer.inventory;
     co_await store_state();
   }
 
-  // Old snapshots are dropped only when a new one is added. Returns the log time at which an idle table needs
-  // an empty snapshot for that purpose.
+  // Old Iceberg snapshots are dropped only when a new one is added. Returns the log time at which an idle
+  // table needs an empty snapshot for that purpose.
   std::int64_t snapshots_expire_at() const {
     const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
     if (snapshots.size() < 2) return INT64_MAX;
     const iceberg::Snapshot& last = snapshots.back();
     // A single older snapshot may stay if the last one removed no file. The exception is the snapshot before
-    // a repair, whose damaged inventory would hold up the sweep.
+    // a repair, whose damaged list of live files would hold up the deletion of unreferenced objects.
     if (snapshots.size() == 2 && last.removed.files == 0 && last.operation != "delete") return INT64_MAX;
     return (std::min(last.timestamp_ms, from_.complete_through / 1000) + 1) * 1000 +
            snapshot_age_us(job_.sink);
   }
 
-  // Checks whether the table of a deleted queue is still idle, as become_idle() has stored. If it no longer
-  // is, clears that state and asks for a full pass.
+  // Checks whether the table of a deleted queue still needs no maintenance, as become_idle() has stored. If
+  // it does need some, clears that state and asks for a full round of maintenance.
   Task<void> check_idle() {
     const bool idle = from_.queue_missing && from_.now < state_.idle_until &&
                       state_.idle_k == from_.pointer.k && state_.idle_policy == policy_version_;
@@ -239,18 +249,21 @@ class Maintainer::Pass {
     co_await store_state();
   }
 
-  // After a pass that found nothing to do, stores when the table of a deleted queue next needs one.
+  // After maintenance has found nothing to do for the table of a deleted queue, stores when the table next
+  // needs any.
   Task<void> become_idle(Draft& draft) {
     if (!from_.queue_missing || !job_.sink.unit.all_queues || state_.idle_until != 0) co_return;
     const bool requested =
         repairs() || std::max(policy_.drop_before, policy_.compact_before) > from_.complete_through;
     if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
 
-    // The next work is the earliest of: the expiry of snapshots, the sweep, a merge and the expiry of a file.
+    // The table's next work is the earliest of: the expiry of snapshots, the deletion of unreferenced
+    // objects, a merge and the expiry of a file.
     std::int64_t until = std::min(from_.now + kTableIdleMaxUs, snapshots_expire_at());
     if (state_.marked_k != 0)
       until = std::min(until, (state_.marked_at != 0 ? state_.marked_at : from_.now) + sweep_delay_us());
-    for (const Align unit : {Align::hour, Align::day})  // the last merge waits for its hour or day to end
+    // The table's last files are merged once their hour or day has ended.
+    for (const Align unit : {Align::hour, Align::day})
       if (const std::int64_t end = *next_boundary(unit, from_.pointer.t_end - 1);
           end > from_.complete_through)
         until = std::min(until, end);
@@ -286,7 +299,8 @@ class Maintainer::Pass {
     return job == Operation::repair ? repair(draft) : merge_files(draft, policy_, schedule_);
   }
 
-  // Jobs take turns, so neither one that always has work nor one that fails keeps the others from running.
+  // Runs the table's jobs (erase, expire, repair, merge) until one has something to commit. They take turns
+  // to go first, so neither one that always has work nor one that fails keeps the others from running.
   Task<void> run_jobs(Draft& draft) {
     constexpr std::array kJobs{Operation::erase, Operation::expire, Operation::repair, Operation::compact};
     const auto unused = [&draft] { return draft.operation == Operation::append && draft.removed.empty(); };
@@ -305,8 +319,9 @@ class Maintainer::Pass {
       draft.operation = Operation::summarize;
   }
 
-  // An erasure scans the inventory, which lacks the table's oldest files if a manifest was lost before
-  // maintenance began. Returns true if the next pass is to rebuild it first.
+  // An erasure scans the inventory (the list of live files), which lacks the Iceberg table's oldest files if
+  // a manifest was lost before maintenance began. Returns true if the next round of maintenance is to rebuild
+  // the inventory first.
   bool schedule_rebuild(const Draft& draft) {
     const bool table_has_more = draft.inventory.first_k > 1 && table_.snapshot_id() == from_.pointer.k &&
                                 table_.metadata.windows_omitted == 0;
@@ -320,8 +335,9 @@ class Maintainer::Pass {
     return true;
   }
 
-  // Returns whether the inventory was rebuilt and can be used. It is discarded if files are missing, because
-  // only an operator may give those up. Without a rebuild, the erasure goes on and ends as incomplete.
+  // Rebuilds the list of live files from the Iceberg table, so that an erasure sees every file, and returns
+  // whether the result can be used. It is discarded if files are missing from the bucket, because only an
+  // operator may give those up. The erasure then goes on, and ends as incomplete.
   Task<bool> rebuild_for_erasure(Draft& draft) {
     const auto rebuilt = co_await rebuild_inventory(draft, table_);
     const bool usable = succeeded(rebuilt) && draft.operation == Operation::repair && draft.removed.empty();
@@ -341,7 +357,7 @@ class Maintainer::Pass {
       if (!rebuilt) co_return;
     }
 
-    // The operation stays `append` until a rebuild or a job has found work.
+    // The operation `append` means that maintenance has found nothing to commit so far.
     if (draft.operation == Operation::append) {
       auto opened = co_await draft.open();
       if (opened) opened = co_await check_new_windows(draft, table_);
@@ -379,7 +395,7 @@ class Maintainer::Pass {
   std::string new_columns_;
   iceberg::Table table_;
   bool repair_failed_ = false;
-  std::string error_;  // the first error of this pass
+  std::string error_;  // the first error in this round of table maintenance
 };
 
 Maintainer::Maintainer(QueueContext& context, Lease& lease)
@@ -407,8 +423,8 @@ bool Maintainer::due(const Committed& pointer) {
   }
 
   if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;
-  // A pass may mark the table, which starts the grace period. So it waits until the version hint names the
-  // committed table, and no new reader can begin with an older one.
+  // Maintenance may start the grace period after which unreferenced files are deleted. So it waits until
+  // version-hint.text names the committed snapshot, and no new reader can begin with an older one.
   if (!table_current(pointer)) return false;
   const MaintenanceSchedule& schedule = context_.schedule;
   return context_.now_us() >= schedule.pass_at_us ||
@@ -432,8 +448,8 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
 }
 
 MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t complete_through) const {
-  // If the queue was created again during the pass and has committed a window, the table must keep that
-  // window. So the table is not dropped; only its old files are removed.
+  // If the queue was created again while the drop of its table was prepared, and has committed records, the
+  // table must keep those. So the table is not dropped; only its old files are removed.
   const bool revived = prepared_->operation == Operation::drop && pointer.k > prepared_->through_k;
   const SinkContext& sink = context_.sink;
   return MaintenanceIntent{.k = pointer.k + 1,
@@ -470,7 +486,8 @@ Task<void> Maintainer::stop() {
 
 Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink,
                                                               std::int64_t now_us) {
-  std::map<std::string, std::uint64_t> policies;  // their versions
+  // The KV version of each queue's TablePolicy row, by queue name.
+  std::map<std::string, std::uint64_t> policies;
   std::vector<std::string> queues;
   const auto add_policy = [&](const MaintenanceState& policy, std::uint64_t version) {
     policies[policy.queue] = version;
@@ -486,8 +503,8 @@ Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls
   if (!error) error = co_await each_maintenance_row(calls, maintenance_state_prefix(sink), add_state);
   if (error) co_return tl::unexpected(*error);
 
-  // The remaining queues have a policy but no state, so they have had no pass. They need one only if they
-  // have a committed window.
+  // The remaining queues have a TablePolicy row but no MaintenanceState row, so they have never been
+  // maintained. They need it only if they have committed something to the lake.
   for (const auto& policy : policies) {
     const auto pointer = co_await calls.kv_one(kv_get(committed_key(sink, policy.first)));
     if (!pointer) co_return tl::unexpected(pointer.error());

@@ -27,48 +27,52 @@
 
 namespace queen::sink {
 
-// What a pass starts from. Times are log times in µs.
+// The state of a queue and its lake when a round of table maintenance begins. Times are log times in µs.
 struct MaintenanceStart {
   Committed pointer;
   std::int64_t complete_through = 0, now = 0;
   bool queue_missing = false;
 };
 
-// Belongs to one run of a queue, on the sink's executor. Await stop() before destroying it.
+// Maintains one queue's Iceberg table in the background while this node holds the queue's lease. Used on the
+// sink's executor. Await stop() before destroying it.
 class Maintainer {
  public:
-  // `context` and `lease` outlive it.
+  // `context` and `lease` must outlive this object.
   Maintainer(QueueContext& context, Lease& lease);
 
-  // Returns whether to call start() now.
+  // Returns whether a round of table maintenance should be started now.
   bool due(const Committed& pointer);
-  // Returns whether the table of a missing queue can be left alone until maintained_queues() names it.
+  // Returns whether the table of a queue that does not exist needs no maintenance, until maintained_queues()
+  // lists the queue again.
   bool idle(const Committed& pointer) const;
   void start(MaintenanceStart from);
   bool has_window() const { return prepared_.has_value(); }
-  // Returns the window that a pass has prepared, to follow `pointer`. The caller commits it and calls
-  // committed(), or ends the run.
+  // Returns the commit that maintenance has prepared, numbered to follow the last commit, `pointer`. The
+  // caller carries it out and calls committed(), or stops working on the queue.
   MaintenanceIntent window(const Committed& pointer, std::int64_t complete_through) const;
-  // The first object that the pass uploaded for its window; valid until committed().
+  // Returns the first object that maintenance uploaded for the commit that it has prepared. Valid until
+  // committed().
   const ManifestObject& first_upload() const { return prepared_->first_upload; }
   void committed(const MaintenanceIntent& intent);
 
   Task<void> wait() { return passes_.join(); }
-  // Makes the running pass end soon, and keeps any other from starting.
+  // Makes the running round of maintenance end soon, and keeps any other from starting.
   void interrupt() { job_.interrupt.stop(); }
-  // Interrupts the running pass, cancels the queue's requests to the bucket, and waits for the pass to end.
+  // Interrupts the running round of maintenance, cancels the queue's requests to the bucket, and waits for
+  // the round to end.
   Task<void> stop();
 
  private:
   class Pass;
-  // The window that a pass has prepared, and that has yet to be committed.
+  // A change of the table's files that maintenance has uploaded, and that has yet to be committed.
   struct Prepared {
     Operation operation;
     std::string inventory;
     std::uint64_t through_k;
     std::int64_t expired_before;
     std::uint64_t files_removed, files_written, bytes_written = 0;
-    std::string columns = {};  // as in MaintenanceIntent
+    std::string columns = {};  // the table's new user-defined columns as JSON; empty if unchanged
     ManifestObject first_upload = {};
   };
   bool table_current(const Committed& pointer) const;
@@ -76,12 +80,14 @@ class Maintainer {
 
   QueueContext& context_;
   Lease& lease_;
-  QueueContext job_;  // the context of the passes, which has its own interrupt
+  // Maintenance has its own context, so that it can be interrupted without the copying of records.
+  QueueContext job_;
   TaskGroup passes_;
   std::optional<Prepared> prepared_;
 };
 
-// The queues that may have maintenance to do at the time `now_us`, even if they no longer exist.
+// Returns the queues whose tables may need maintenance at the time `now_us`, even if the queues no longer
+// exist.
 Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink,
                                                               std::int64_t now_us);
 

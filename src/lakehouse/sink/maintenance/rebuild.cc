@@ -24,7 +24,8 @@ struct PartitionStart {
   auto operator<=>(const PartitionStart&) const = default;
 };
 
-// A topological sort: of two files that share a partition, the one with its earlier records comes first.
+// Orders data files topologically, so that of two files that share a partition, the one with its earlier
+// records comes first. `starts` has each partition's first record in each file.
 Status put_in_lake_order(std::span<LiveFile> files, std::vector<PartitionStart>& starts) {
   std::ranges::sort(starts);
   std::vector<std::set<std::size_t>> successors(files.size());
@@ -59,8 +60,9 @@ Status describe_from_footer(LiveFile& file, BytesView tail) {
   return add_statistics(file.object, tail);
 }
 
-// One attempt to rebuild an inventory. Each step does nothing once `stop_` is set. A file that is known only
-// from the table has an empty SHA-256 until it has been read.
+// One attempt to rebuild a damaged inventory (the list of a lake's live files) from its readable parts and
+// the Iceberg table. Each step does nothing once `stop_` is set. A file that is known only from the table has
+// an empty SHA-256 until it has been read.
 class InventoryRebuild {
  public:
   InventoryRebuild(Draft& draft, const iceberg::Table& table)
@@ -120,8 +122,9 @@ class InventoryRebuild {
   }
 
   Task<void> salvage_inventory() {
-    // If the root is lost, the manifests up to the last maintenance window still must not be used. Their
-    // objects may have been replaced, and may have erased records.
+    // Even if the root of the list of live files is lost, the window manifests up to the last maintenance
+    // commit must not be used to rebuild it. Their objects may have been replaced, and may have erased
+    // records.
     root_.through_k = draft_.pointer.maintained_k;
     root_.expired_before = draft_.pointer.expired_before;
     if (draft_.pointer.inventory.empty()) co_return;
@@ -149,9 +152,10 @@ class InventoryRebuild {
     }
   }
 
-  // Collects lost ranges from every page and manifest in the bucket, because the table does not have them.
-  // They may be in the pages of a missing root, or in older pages that the sweep has yet to delete. An
-  // outdated page may list a removed file, but a loss stays true, so any copy will do.
+  // Collects the reports of lost offsets from every page of the file list and every manifest in the bucket,
+  // because the Iceberg table does not have them. They may be in pages whose root is missing, or in older
+  // pages that are not deleted yet. An outdated page may list a removed file, but a loss stays true, so any
+  // copy will do.
   Task<void> salvage_losses() {
     const auto folder_of = [](const std::string& key) { return key.substr(0, key.rfind('/') + 1); };
     co_await salvage_losses_in(folder_of(draft_.pointer.inventory), parse_page);
@@ -160,7 +164,8 @@ class InventoryRebuild {
 
   template <class T>
   Task<void> salvage_losses_in(std::string folder, Result<T> (*parse)(std::string_view, std::string_view)) {
-    // Windows after the draft's are added by the next pass.
+    // Manifests after this one were committed since the rebuild began. They are skipped here, and added by
+    // later maintenance.
     const std::string& last = draft_.pointer.manifest;
     if (stop_) co_return;
     const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
@@ -182,7 +187,8 @@ class InventoryRebuild {
   }
 
   Task<void> add_files_of_table(std::ptrdiff_t summarized_files) {
-    std::map<std::string, std::uint64_t> unknown;  // with their fingerprints
+    // The Iceberg table's files that the rebuilt list does not have yet: the fingerprint_of() each, by key.
+    std::map<std::string, std::uint64_t> unknown;
     TableStore store(context_, draft_.lease);
     for (std::size_t i = 0; i < table_.manifests.size() && !stop_; ++i) {
       const auto objects = co_await store.objects_in(table_.manifests[i]);
@@ -196,8 +202,8 @@ class InventoryRebuild {
       if (listed == unknown.end()) return file.parquet() && table_.metadata.windows_omitted == 0;
       return listed->second != fingerprint_of(file);
     };
-    // Only the files from window manifests are compared with the table. The first `summarized_files` are from
-    // pages of the inventory, which their hashes protect.
+    // Drops the files that the Iceberg table contradicts. Only those from window manifests are compared with
+    // it; the first `summarized_files` are from pages of the list of live files, which their hashes protect.
     const auto kept = std::remove_if(all_.files.begin() + summarized_files, all_.files.end(), contradicted);
     damaged_ = damaged_ || kept != all_.files.end();
     all_.files.erase(kept, all_.files.end());
@@ -232,7 +238,8 @@ class InventoryRebuild {
     all_.files.push_back(file);
   }
 
-  // Supplies the range that `scan` wants, and calls `then` with it on a builder.
+  // Downloads the byte range of the object `key` that `scan` needs next, gives it to `scan`, and then calls
+  // `then` with it, both on an encoding thread.
   Task<void> feed(const std::string& key, FileScan& scan, std::function<Status(BytesView)> then) {
     auto got = co_await context_.sink.store.get_range(key, *scan.wanted());
     if (!proceed(JobResult<void>())) co_return;
@@ -249,8 +256,8 @@ class InventoryRebuild {
   }
 
   Task<void> read_file(LiveFile& file, std::size_t index) {
-    // If a file with a known entry is missing, its order does not matter: remove_missing_files() removes it
-    // in a later pass.
+    // If a file whose metadata survived is missing from the bucket, its place in the list does not matter:
+    // remove_missing_files() removes it later.
     const auto bytes = co_await head_object(context_, draft_.lease, file.object.key);
     if (!proceed(bytes) || (!*bytes && !file.object.sha256.empty())) co_return;
 
@@ -270,8 +277,9 @@ class InventoryRebuild {
     if (!stop_ && file.object.sha256.empty()) file.object.sha256 = scan.finish_sha256();
   }
 
-  // Puts the files in lake order. Their times decide, except among files whose times overlap, as those of one
-  // merge do. If such a group has a file whose entry was lost, the group is read to find the order.
+  // Sorts the files so that each partition's records are in the order of the log. Their times decide, except
+  // among files whose times overlap, as those of one merge do. If such a group has a file whose entry in the
+  // old list was lost, the group is read to find the order.
   Task<void> order_files() {
     std::ranges::stable_sort(all_.files, {}, &LiveFile::min_ts);
     for (std::span<LiveFile> rest = all_.files; !rest.empty() && !stop_;) {
@@ -304,9 +312,9 @@ class InventoryRebuild {
     draft_.removed = std::move(missing_);
     Inventory& out = draft_.inventory = std::move(root_);
 
-    // If the table omits windows, the lost parts of the inventory may have been the only list of their
-    // objects. The new inventory then claims no existing object, so that the sweep does not take those for
-    // garbage.
+    // If the Iceberg table omits windows, the lost parts of the old list of live files may have been the only
+    // record of their objects. The new list then declares all existing objects outside its scope, so that
+    // none is deleted as garbage.
     const bool complete = table_.metadata.windows_omitted == 0;
     out.first_k = complete ? 1 : pointer.k + 1;
     out.first_generation = complete ? 0 : pointer.maintained_k;
@@ -318,7 +326,7 @@ class InventoryRebuild {
     out.index = {};
     out.removed.clear();
     out.added.clear();
-    out.erasures.clear();  // they begin again, because they may not have seen every file
+    out.erasures.clear();  // Erasures under way begin again, because they may not have seen every file.
     out.pages = {PageEntry{"", 0, pointer.t_end - 1}};
     draft_.set_page(0, std::move(all_));
     draft_.operation = Operation::repair;
@@ -329,9 +337,11 @@ class InventoryRebuild {
   const iceberg::Table& table_;
   Inventory root_;
   FilePage all_;
-  std::set<std::tuple<std::string, std::int64_t, std::uint64_t, std::uint64_t>> losses_;  // those of `all_`
+  // The lost ranges collected so far (partition, creation time, first and last offset), to skip duplicates.
+  std::set<std::tuple<std::string, std::int64_t, std::uint64_t, std::uint64_t>> losses_;
   std::vector<LiveFile> missing_;
-  std::vector<PartitionStart> starts_;  // of files whose times overlap
+  // Each partition's first record in each of the files that are being ordered.
+  std::vector<PartitionStart> starts_;
   bool damaged_ = false;
   std::optional<RunStop> stop_;
 };
@@ -342,7 +352,8 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
   const Committed& pointer = draft.pointer;
   const bool idle =
       draft.first_new_k == pointer.k && pointer.maintained_k == pointer.k && draft.new_files.empty();
-  // A table that is damaged or behind cannot serve as a check, because it is rebuilt from the same manifests.
+  // An Iceberg table that is damaged or lacks windows cannot serve to check the window manifests, because it
+  // is rebuilt from those same manifests.
   if (idle || table.snapshot_id() != pointer.k) co_return JobResult<void>();
 
   const auto differs = [&draft](std::uint64_t k, std::string_view how) {

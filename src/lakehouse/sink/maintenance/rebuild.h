@@ -7,15 +7,15 @@
 
 namespace queen::sink {
 
-// Fails unless the window manifests that Draft::open() added agree with `table`. A manifest has no checksum,
-// and a wrong one could make the sweep delete a live file, or an erasure skip one. The files of the table can
-// be trusted, because they are named by their hashes.
+// Fails unless the manifests of the windows that are new in `draft` agree with the Iceberg table. A window's
+// manifest has no checksum, and a wrong one could make garbage collection delete a live file, or an erasure
+// skip one. The table's metadata files can be trusted, because they are named by their hashes.
 Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& table);
 
-// Takes the place of Draft::open(), and sets the operation `repair`, if a part of the inventory or a later
-// manifest is missing or corrupt, or if they contradict `table`. Otherwise it changes nothing.
-// `table` is that of the draft's pointer. It downloads every file whose entry is lost. An error changes
-// nothing.
+// Rebuilds the list of live files in `draft` and sets its operation to `repair`, if a part of the stored list
+// or a later window manifest is missing or corrupt, or contradicts the Iceberg table. It then takes the place
+// of Draft::open(); otherwise it changes nothing. `table` is as of the draft's commit. It downloads every
+// file whose entry is lost. An error changes nothing.
 Task<JobResult<void>> rebuild_inventory(Draft& draft, const iceberg::Table& table);
 
 }  // namespace queen::sink

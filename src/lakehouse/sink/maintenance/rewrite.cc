@@ -15,16 +15,21 @@ namespace queen::sink {
 namespace {
 
 constexpr std::uint64_t kRewriteGroupBytes = 16 * kMiB;
-// The bytes of records in one step on a builder. Long steps cost less, because they seldom change threads.
-// Short steps are used while clients write, because they delay a request less.
+// How many bytes of records a file rewrite handles in one step on an encoding thread. Long steps cost less,
+// because they seldom change threads. Short steps are used while clients write, because they delay a request
+// less.
 constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 constexpr std::int64_t kRewritePauseUs = 100'000;
-constexpr std::int64_t kDownloadBytesPerCpuUs = 100;  // a cautious estimate, with TLS and page faults
-// A queue that has been silent for this many windows is merged as if its hour were over.
+// A cautious estimate of the processor time that downloading takes, with TLS and page faults.
+constexpr std::int64_t kDownloadBytesPerCpuUs = 100;
+// If a queue has had no records for this many maximum window lengths, its newest files are merged as if their
+// hour were over.
 constexpr std::int64_t kIdleWindows = 12;
-// Added to LiveFile::columns_hash if the file was rewritten for reads beyond retention.
+// Added to a file's hash of its columns if it was rewritten with the small row groups that
+// readBeyondRetention needs, so that it is not rewritten again.
 constexpr std::uint32_t kLookupHashIncrement = 1;
-constexpr int kRewriteMissesMax = 1024;  // see look_up_schemas()
+// A file rewrite stops asking the schema registry for unknown ids after this many have yielded nothing.
+constexpr int kRewriteMissesMax = 1024;
 
 // The target size of a merged file. It is limited by the memory budget, because a file is built in memory.
 std::uint64_t merged_file_bytes(const SinkContext& sink) {
@@ -37,8 +42,9 @@ std::uint64_t stored_bytes_of(FileRun files) {
   return bytes;
 }
 
-// Returns the file's `decoded_through` if it applies to the registry `source`. That one registry could not
-// decode a value says nothing about another.
+// Returns the sequence number of the newest stored schema with which the file's binary values were tried, if
+// that was with the schema registry whose URL hash is `source`. That one registry could not decode a value
+// says nothing about another.
 std::optional<std::uint32_t> decoded_through(const LiveFile& file, std::string_view source) {
   return file.decoded_source.empty() || file.decoded_source == source ? file.decoded_through : std::nullopt;
 }
@@ -52,7 +58,8 @@ bool may_lack_decoded_values(const LiveFile& file) {
   return null_payloads && binary_values;
 }
 
-// Returns whether the scan, which has its whole object, has ended.
+// Reads about `step_bytes` of records from an object that is wholly in memory. Returns whether its end was
+// reached.
 Result<bool> scan_one_step(FileScan& scan, std::uint64_t step_bytes) {
   for (std::uint64_t bytes = 0; bytes < step_bytes;) {
     const auto record = scan.next();
@@ -66,11 +73,13 @@ Result<bool> scan_one_step(FileScan& scan, std::uint64_t step_bytes) {
 struct RewriteFailure {
   RunStop stop;
   std::optional<std::size_t> damaged_input = {};
-  bool out_of_memory = false;  // fewer inputs may fit
-  bool again = false;          // repeat it with new schemas, or without decoding because of `stop`
+  bool out_of_memory = false;  // the merge exceeded its memory limit, and may work with fewer input files
+  // The merge should be repeated: with newly found schemas, or without decoding if the registry failed.
+  bool again = false;
 };
 
-// One attempt to replace consecutive files. A failed one can leave outputs in the bucket for the sweep.
+// One attempt to replace consecutive data files by merged or filtered ones. A failed attempt can leave output
+// files in the bucket, which garbage collection deletes later.
 class Rewrite {
  public:
   using Failure = std::optional<RewriteFailure>;
@@ -98,12 +107,14 @@ class Rewrite {
     co_return std::nullopt;
   }
 
-  // The number of inputs that run() has used: the first ones that fit in memory together, and at least two.
+  // Returns how many of the input files run() has used: the first ones that fit in memory together, and at
+  // least two.
   std::size_t inputs_taken() const { return inputs_.size(); }
   std::uint64_t dropped() const { return dropped_.count; }
 
  private:
-  // Reports processor time to the node's pacer, and returns how long to pause. An erasure is never slowed.
+  // Reports the processor time of a rewrite to the node's limiter of background work, and returns how long to
+  // pause. An erasure is never slowed.
   std::int64_t charge(std::int64_t us) {
     return sink_.shared.pacer.charge(drops_ ? Pace::none : Pace::merge, us);
   }
@@ -146,9 +157,9 @@ class Rewrite {
     co_return result;
   }
 
-  // Pauses between two steps, so that mirroring comes first. A builder runs a tenant's work in order, so a
-  // window waits for one step at most. When windows queue up for slots, the steps also become rare. They do
-  // not stop, because an erasure must end.
+  // Pauses between two steps of a file rewrite, so that copying new records comes first. An encoding thread
+  // runs a tenant's work in order, so an upload waits for one step at most. When all upload slots are taken,
+  // the steps also become rare. They do not stop, because an erasure must end.
   Task<Failure> yield() {
     std::int64_t pause_us = next_step_at_us_ - draft_.context.now_us();
     if (pause_us <= 0 && !(sink_.shared.windows.available() && sink_.windows.available()))
@@ -160,8 +171,9 @@ class Rewrite {
     co_return std::nullopt;
   }
 
-  // Downloads the range that an input wants. A failure is not retried: the client has already retried, and
-  // waiting longer would hold memory that mirroring may need.
+  // Downloads the byte range that an input file of the merge needs next. A failure is not retried: the S3
+  // client has already retried, and waiting longer would hold memory that the copying of new records may
+  // need.
   Task<Failure> fetch(std::size_t input) {
     FileScan& scan = scans_[input];
     const std::string& key = inputs_[input].object.key;
@@ -175,7 +187,8 @@ class Rewrite {
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
 
-    // A download runs on other threads, so its cost is estimated.
+    // Pauses to pay for the processor time of the download. That ran on other threads, so it is estimated
+    // from the size.
     if (const std::int64_t us = charge(std::ssize(**got.value) / kDownloadBytesPerCpuUs); us > 0)
       co_await draft_.context.interrupt.pause(us);
     const Status status =
@@ -211,7 +224,8 @@ class Rewrite {
     co_return std::nullopt;
   }
 
-  // JSONL objects are not in the table, and a Parquet copy would add their records to it.
+  // A JSONL object is rewritten as JSONL. It is not in the Iceberg table, and a Parquet copy would add its
+  // records to the table.
   lake::Kind output_kind() const { return inputs_.front().parquet() ? sink_.unit.kind : lake::Kind(); }
 
   std::unique_ptr<lake::RecordWriter> make_output() const {
@@ -227,8 +241,8 @@ class Rewrite {
          .expected_bytes = output_memory_bytes() + output_memory_bytes() / 4});
   }
 
-  // Looks up the schema ids that the decoder did not know. Only merging shows which ids the files have, so
-  // the merge is repeated if the lookup finds new schemas.
+  // Looks up the schema ids of binary values that the merge could not decode. Only merging shows which ids
+  // the files have, so the merge is repeated if the lookup finds new schemas.
   Task<Failure> look_up_unknown_ids() {
     if (!decoder_ || decoder_->unknown_ids().empty()) co_return std::nullopt;
     auto found =
@@ -255,9 +269,11 @@ class Rewrite {
 
   Task<Failure> merge_inputs() {
     Merge::Limits limits;
-    // Decoded values can make a file much larger.
+    // Even a single input file is split at twice the target size, because decoding its values to JSON can
+    // make it much larger.
     if (decoder_) limits.output_bytes = 2 * merged_file_bytes(sink_);
-    // Splitting a single file would only make a small one.
+    // The output is split at the target size only if there are several inputs. Splitting a single file there
+    // would only make a small one.
     if (inputs_.size() > 1) limits.output_bytes = merged_file_bytes(sink_);
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
 
@@ -287,11 +303,11 @@ class Rewrite {
     co_return co_await store(std::move(output));
   }
 
-  // Finishes an output, decodes it again, and uploads it.
+  // Finishes an output file of the merge, reads it back to check its records, and uploads it.
   Task<Failure> store(std::unique_ptr<lake::RecordWriter> output) {
     const std::string extension(lake::extension(output_kind()));
-    // Every output gets the time bounds of all inputs, so that they expire together. Otherwise retention
-    // could remove a partition's later records before its earlier ones.
+    // Every output file of a merge gets the time bounds of all inputs, so that the outputs expire together.
+    // Otherwise retention could remove a partition's later records before its earlier ones.
     LiveFile file{.object = {},
                   .min_ts = std::ranges::min_element(inputs_, {}, &LiveFile::min_ts)->min_ts,
                   .max_ts = std::ranges::max_element(inputs_, {}, &LiveFile::max_ts)->max_ts};
@@ -328,8 +344,8 @@ class Rewrite {
     co_return std::nullopt;
   }
 
-  // Checks that each input is the file that its manifest describes, and that every record was written or
-  // erased.
+  // Checks that each input file has the SHA-256 and record count that its manifest gives, and that every
+  // record was written or erased.
   Failure check_inputs() {
     RecordDigest read = filled_, accounted = written_;
     for (std::size_t i = 0; i < inputs_.size(); ++i) {
@@ -350,12 +366,13 @@ class Rewrite {
   SinkContext& sink_;
   FileRun inputs_;
   const RecordFilter drops_;
-  std::deque<FileScan> scans_;  // of `inputs_`
+  std::deque<FileScan> scans_;  // one reader for each input file
   std::vector<LiveFile> outputs_;
   std::optional<ValueDecoder> decoder_;
   RecordDigest written_, dropped_, filled_;
   std::uint64_t step_bytes_ = kLongStepBytes;
-  std::int64_t next_step_at_us_ = 0;  // monotonic
+  // Monotonic time until which the rewrite pauses to limit its processor use.
+  std::int64_t next_step_at_us_ = 0;
 };
 
 MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
@@ -363,8 +380,9 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
   const std::int64_t idle_us =
       std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
 
-  // A file is rewritten by itself if it has other typed columns, or values that new schemas may decode. So is
-  // a large file from before readBeyondRetention was set, whose row groups are too large for a lookup.
+  // A file is rewritten even without others to merge with if its user-defined columns are out of date, or it
+  // has binary values that new schemas may decode. So is a large file from before readBeyondRetention was
+  // set, whose row groups are too large for reading one partition.
   const auto has_old_columns =
       [&draft, hash = hash_of(draft.pointer.columns),
        lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
@@ -390,7 +408,8 @@ Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile>
   std::ranges::reverse(runs);
   std::string damage;
 
-  // The output of a round is bounded, so that a failover wastes little work and an erasure can go next.
+  // The bytes that are merged for one commit are bounded, so that a failover wastes little work and an
+  // erasure can go next.
   while (!runs.empty() && !draft.full() &&
          stored_bytes_of(draft.added) < kMergeTargetsMax * policy.target_bytes) {
     const FileRun run = runs.back();

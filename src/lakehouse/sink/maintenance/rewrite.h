@@ -14,10 +14,9 @@
 
 namespace queen::sink {
 
-// Does one round of merging, or nothing, on consecutive Parquet files of one Iceberg partition. `closed`
-// says that the partition gets no more files. A damaged or missing file stays, and the files around it are
-// merged; the result is then the message that names it, and otherwise empty. Discard the draft on an
-// error.
+// Does one round of merging, or nothing, on consecutive Parquet files of one Iceberg partition. `closed` says
+// that the partition gets no more files. A damaged or missing file stays, and the files around it are merged;
+// the result is then an error message that names it, and otherwise empty. On an error, do not commit `draft`.
 Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile> group, bool closed);
 
 // Replaces `file`, which may be JSONL, with a copy that lacks the records for which `drops` returns true, and

@@ -21,21 +21,24 @@ class Sweep {
     if (oldest->id == 0) co_return 0;
     if (!oldest->inventory.empty()) co_await keep_inventory(oldest->inventory);
     const bool damaged = stop_ && stop_->state == QueueState::failed;
-    // If a repair has since replaced the damaged inventory, this is no error. The sweep resumes once the
-    // snapshots that use the damaged one have expired.
+    // A damaged inventory (list of live files) in the oldest snapshot is no error if a repair has since
+    // replaced it. The deletion of unreferenced objects resumes once the snapshots that use the damaged one
+    // have expired.
     if (damaged && oldest->inventory != request.pointer.inventory &&
         oldest->timestamp_ms < request.mark.repaired_at / 1000)
       co_return 0;
     if (stop_) co_return tl::unexpected(TableError{*stop_, damaged});
 
-    // The marker is written before any deletion. Without it, a node that is restored from a backup could take
-    // the deleted windows for ones that were never written, and would not notice that the bucket is ahead.
+    // A marker object with the last window's number is written before any deletion. Without it, a node that
+    // is restored from a backup could take the deleted windows for ones that were never written, and would
+    // not notice that the bucket is ahead of its data.
     auto marker = std::make_shared<const Bytes>(encode_maintained(request.pointer.k));
     stop_ = co_await put_object(context_, lease_, maintained_key(context_.path), marker, "application/json");
     if (request.mark.table.empty() && request.pointer.dropped)
       co_await remove(iceberg::version_hint_of(table_key(context_.path)));
 
-    // The parts of the owner's checkpoint stay, unless the table is dropped and the queue is deleted.
+    // The part objects of the checkpoint that the queue's owner uses are not deleted, unless the table is
+    // dropped and the queue is deleted.
     checkpoints_before_ = request.mark.marked_k;
     const QueueContext& owner = *context_.mirroring;
     const bool unused = request.mark.table.empty() && owner.absent;
@@ -50,8 +53,9 @@ class Sweep {
   }
 
  private:
-  // Tells `garbage_` which files of the marked table to keep, and returns its oldest snapshot. The id of the
-  // result is 0 if the mark is of another table, bucket or prefix, in which case nothing may be deleted.
+  // Loads the Iceberg table as it was when it was marked for garbage collection, tells `garbage_` which of
+  // its files to keep, and returns its oldest snapshot. The id of the result is 0 if what was marked is
+  // another table, bucket or key prefix, in which case nothing may be deleted.
   Task<TableResult<iceberg::Snapshot>> keep_table(const SweepRequest& request) {
     const MaintenanceState& mark = request.mark;
     const std::string& bucket = context_.sink.unit.bucket;
@@ -147,8 +151,8 @@ class Sweep {
   std::uint64_t& deleted_;
   Garbage garbage_;
   std::uint64_t checkpoints_before_ = 0;
-  std::string checkpoint_;           // key of the newest checkpoint that was listed
-  std::deque<std::string> pending_;  // at most one page of a listing
+  std::string checkpoint_;  // key of the newest checkpoint listed so far, which is kept until a newer one is
+  std::deque<std::string> pending_;  // keys that wait to be deleted, from one page of the bucket's listing
   std::optional<RunStop> stop_;
 };
 

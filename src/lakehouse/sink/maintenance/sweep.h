@@ -32,14 +32,16 @@
 namespace queen::sink {
 
 struct SweepRequest {
-  MaintenanceState mark;  // older than the grace period
-  Committed pointer;      // the current one
-  std::string uuid;       // of the current table
+  // Names the table as it was at least a grace period ago. Only what was unreferenced then is deleted.
+  MaintenanceState mark;
+  Committed pointer;  // the queue's latest commit
+  std::string uuid;   // UUID of the queue's current Iceberg table
 };
 
-// Returns the number of a window such that every file which it or an earlier window removed is now deleted,
-// or 0 if nothing could be swept. Adds the number of deleted objects to `deleted`. It can be repeated after
-// an error, except after `damaged`, which needs a new mark. Used on the sink's executor.
+// Deletes the queue's unreferenced objects, and adds their number to `deleted`. Returns a window number such
+// that every file which that window or an earlier one removed from the table is now deleted, or 0 if nothing
+// could be deleted. It can be repeated after an error, except after `damaged`, which needs a newer
+// `request.mark`. Used on the sink's executor.
 Task<TableResult<std::uint64_t>> sweep(QueueContext& context, Lease& lease, SweepRequest request,
                                        std::uint64_t& deleted);
 

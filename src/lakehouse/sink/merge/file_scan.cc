@@ -11,10 +11,12 @@ namespace queen::sink {
 namespace {
 
 constexpr std::uint64_t kScanRangeBytes = 1 << 20, kScanTailBytes = 64 << 10;
-// The current pages of all columns, and the state of their decoders.
+// Estimates of the memory for reading a Parquet file: for the current pages of all columns, and for the state
+// of their decoders.
 constexpr std::uint64_t kScanPagesBytes = 1 << 20, kScanDecodersBytes = 64 << 10;
 constexpr std::uint64_t kHashEveryRecords = 16;
-constexpr std::uint64_t kScanFooterExpansion = 8;  // a decoded footer is at least this many times larger
+// A parsed Parquet footer takes at least this many times its stored size.
+constexpr std::uint64_t kScanFooterExpansion = 8;
 
 class JsonlCursor final : public lake::RowCursor {
  public:
@@ -40,7 +42,8 @@ class JsonlCursor final : public lake::RowCursor {
 }  // namespace
 
 void RecordDigest::add(const lake::Record& record) {
-  // The payload comes first, because XXH3 is slower on long input if it has a seed.
+  // The payload is hashed first, because the other fields use the hash so far as their seed, and XXH3 is
+  // slower on long input if it has a seed.
   std::uint64_t chain = xxh3_64(record.payload);
   chain = xxh3_64(record.partition, chain + record.offset);
   chain = xxh3_64(record.transaction_id, chain + static_cast<std::uint64_t>(record.ts));
@@ -77,7 +80,8 @@ void FileScan::hold(std::shared_ptr<const Bytes> bytes) {
   unhashed_ = *buffer_;
 }
 
-// The hash advances with the records, because hashing a whole buffer would make one step very long.
+// Adds the next `bytes` of the downloaded buffer to the file's SHA-256. This is done bit by bit as records
+// are read, because hashing a whole buffer at once would hold the thread too long.
 void FileScan::hash_more(std::size_t bytes) {
   if (unhashed_.empty()) return;
   const BytesView piece = unhashed_.substr(0, bytes);

@@ -21,27 +21,29 @@ struct RecordDigest {
   bool operator==(const RecordDigest&) const = default;
 };
 
-// Holds 1 MiB or one row group of a Parquet object at a time, and the whole of a JSONL object. The object is
-// untrusted. Errors: corrupt, unavailable (out of memory); discard the scan then.
+// Reads the records of an untrusted data object from byte ranges that the caller downloads. It holds 1 MiB or
+// one row group of a Parquet object at a time, and the whole of a JSONL object. Errors: corrupt, unavailable
+// (out of memory); discard the scan then.
 class FileScan {
  public:
-  // Uses the key's extension and the size of `object`, which must outlive the scan. An object that needs more
-  // than `memory_bytes_max` to decode is corrupt.
+  // Prepares to read `object`, which must outlive the scan; its key's extension gives the format. An object
+  // that needs more than `memory_bytes_max` to decode counts as corrupt.
   FileScan(const ManifestObject& object, std::uint64_t memory_bytes_max);
 
-  // The range that supply() must be given before the scan can continue.
+  // Returns the byte range of the object that the caller must download and pass to supply() before reading
+  // can continue, if any.
   const std::optional<s3::ByteRange>& wanted() const { return wanted_; }
-  // Gives the scan the bytes of wanted(). The first call may give the whole object instead, as a rewrite does
-  // to check an output before its upload.
+  // Takes the bytes of the object that wanted() asked for. The first call may give the whole object instead,
+  // as a merge does to check an output file before its upload.
   Status supply(std::shared_ptr<const Bytes> bytes);
-  // Returns the next record, which is valid until the next call. Returns null at the end, or if wanted() is
-  // set.
+  // Returns the object's next record, which is valid until the next call. Returns null at the end, or if more
+  // bytes must be supplied first (see wanted()).
   Result<const lake::Record*> next();
 
-  // Whether the footer has been read, which has_field() and estimated_memory_bytes() require.
+  // Returns whether the Parquet footer has been read, which has_field() and estimated_memory_bytes() require.
   bool opened() const { return opened_; }
   bool has_field(int field_id) const { return !groups_.empty() && groups_.front().has_field(field_id); }
-  // The most that memory_bytes() is expected to be. Very large records exceed it.
+  // Returns the expected peak of the memory for reading this file. Very large records exceed it.
   std::uint64_t estimated_memory_bytes() const;
   std::uint64_t memory_bytes() const;
 
@@ -59,14 +61,15 @@ class FileScan {
   const std::uint64_t memory_bytes_max_;
   std::optional<s3::ByteRange> wanted_;
   bool opened_ = false;
-  Bytes footer_;  // kept for the hash, unless `buffer_` is the whole object
+  // The Parquet footer, kept to be hashed last. Empty if the whole object was downloaded at once.
+  Bytes footer_;
   std::vector<lake::RowGroup> groups_;
   std::size_t next_group_ = 0;
   std::shared_ptr<const Bytes> buffer_;
-  std::uint64_t buffer_end_ = 0;  // in the object
+  std::uint64_t buffer_end_ = 0;  // position in the object at which the downloaded bytes end
   std::unique_ptr<lake::RowCursor> cursor_;
   s3::Sha256Stream sha256_;
-  BytesView unhashed_;  // the end of `buffer_`
+  BytesView unhashed_;  // the tail of the downloaded bytes that is not yet in the file's SHA-256
   RecordDigest digest_;
 };
 

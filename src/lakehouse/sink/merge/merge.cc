@@ -39,7 +39,8 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
 }
 
 void Merge::fill(lake::Record& record) {
-  const std::string_view json = decoder_->decode(record, 0);  // Limits::output_bytes bounds the object
+  // The decoder is given an object size of 0, because the merge limits the size of its output itself.
+  const std::string_view json = decoder_->decode(record, 0);
   if (json.empty()) return;
   RecordDigest before, after;
   before.add(record);
@@ -58,7 +59,8 @@ Status Merge::read_current() {
   return {};
 }
 
-// Moves to an input that has not started, or else to the one with the least record. Returns false at the end.
+// Selects the input file that the merge reads next: one that has not been read yet, or else the one whose
+// next record sorts first. Returns false once all have ended.
 bool Merge::choose_current() {
   const bool starting = started_ < inputs_.size();
   if (current_.record != nullptr) {

@@ -10,16 +10,17 @@
 
 namespace queen::sink {
 
-// Returns whether to leave a record out.
+// Returns whether to leave a record out of a merged file.
 using RecordFilter = std::function<bool(const lake::Record&)>;
 
-// Orders records by partition and then by input, which is the order of the log.
+// Merges data files into one sequence of records, sorted by partition. Within a partition the records follow
+// the order of the input files, which is the order of the log.
 class Merge {
  public:
   enum class Step : std::uint8_t {
     paused,
-    wants_range,  // the scan of input() needs more bytes
-    output_full,  // records remain; continue with another writer
+    wants_range,  // more bytes of the input file number input() must be downloaded
+    output_full,  // the output file is full; continue the merge with another writer
     out_of_memory,
     done,
   };
@@ -28,18 +29,20 @@ class Merge {
     std::uint64_t input_memory_bytes = UINT64_MAX;
   };
 
-  // `inputs` are opened, and outlive the merge. `drops` may be empty. A `decoder` outlives it too, and is
-  // given the records that have no decoded value.
+  // The files in `inputs` must be opened, and outlive the merge. `drops` selects records to leave out, and
+  // may be empty. `decoder`, if given, must outlive the merge too; it decodes the binary values that have no
+  // JSON yet.
   Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops, ValueDecoder* decoder = nullptr);
 
-  // Handles about `step_bytes` of records.
-  // Errors: those of FileScan and of `output`, which rejects the records of input() if they are out of order.
+  // Writes about `step_bytes` of merged records to `output`. Errors: those of FileScan and of `output`, which
+  // rejects the records of the file input() if they are out of order.
   Result<Step> step(lake::RecordWriter& output, std::uint64_t step_bytes);
-  // The index of the input that was used last.
+  // Returns the index of the input file that the merge read last.
   std::size_t input() const { return current_.input; }
   std::uint64_t input_memory_bytes() const { return memory_bytes_; }
   const RecordDigest& dropped() const { return dropped_; }
-  // What the decoder has added to the digest of the records.
+  // Returns how much the JSON that the merge decoded has changed the checksum of the records, so that input
+  // and output can still be compared.
   const RecordDigest& filled() const { return filled_; }
 
  private:
@@ -57,14 +60,14 @@ class Merge {
   const Limits limits_;
   const RecordFilter drops_;
   ValueDecoder* const decoder_;
-  Head current_;             // has the next record to write, or must be read
-  std::vector<Head> heap_;   // the other inputs that have started and not ended
-  std::size_t started_ = 1;  // inputs
+  Head current_;             // the input file that has the next record to write, or must be read next
+  std::vector<Head> heap_;   // min-heap of the other input files that are partly read
+  std::size_t started_ = 1;  // how many input files the merge has begun to read
   std::uint64_t memory_bytes_ = 0;
   RecordDigest dropped_, filled_;
 };
 
-// What a record counts towards the size of a step.
+// Returns how many bytes a record counts towards the work limit of one step of a merge.
 inline std::uint64_t step_bytes_of(const lake::Record& record) {
   return 64 + record.partition.size() + record.transaction_id.size() + record.payload.size() +
          record.decoded.size();

@@ -6,13 +6,13 @@ namespace queen::sink {
 namespace {
 
 constexpr std::ptrdiff_t kSettledSmallFilesMax = 2;
-// While files still arrive, a merge must fill a file, or make one that is several times its largest input.
-// The number of times that a record is rewritten is then logarithmic. An hour has only 12 default windows,
-// so they are rewritten once.
+// While an Iceberg partition still gets new files, a merge must either fill a file, or combine this many
+// files into one that is kTierGrowthMin times the largest. The number of times that a record is rewritten is
+// then logarithmic. By default an hour gets only 12 files, so they are rewritten once.
 constexpr std::size_t kTierFilesMin = 16;
 constexpr std::uint64_t kTierGrowthMin = 4;
 
-// The longest prefix of `files` that one merge takes.
+// Returns the longest prefix of `files` that is within the limits of one merge on file count and bytes.
 FileRun mergeable_prefix(FileRun files, const MergePolicy& policy) {
   std::size_t count = 0;
   for (std::uint64_t bytes = 0;
@@ -28,7 +28,8 @@ bool is_worth_merging(FileRun run, const MergePolicy& policy) {
     bytes += file.object.bytes;
     largest = std::max(largest, file.object.bytes);
   }
-  // The margin is for the overhead of small files, which the output does not have.
+  // The inputs fill an output file if they have 1.5 times its target size. The margin is for the overhead of
+  // small files, which the output does not have.
   return bytes >= policy.target_bytes + policy.target_bytes / 2 ||
          (run.size() >= kTierFilesMin && bytes >= kTierGrowthMin * largest);
 }
@@ -50,8 +51,9 @@ std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy) {
   }
   if (!runs.empty() || !must_merge) return runs;
 
-  // There are too many small files, but no two are neighbours. A merge cannot skip a file without breaking
-  // the lake order, so the first two small files are merged together with the full ones between them.
+  // There are too many small files, but no two are neighbours. A merge cannot skip a file, because that would
+  // put a partition's records out of order, so the first two small files are merged together with the full
+  // ones between them.
   const auto first = std::ranges::find_if(group, is_small);
   const auto second = std::find_if(first + 1, group.end(), is_small);
   return {mergeable_prefix({first, second + 1}, policy)};

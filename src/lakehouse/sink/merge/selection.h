@@ -11,24 +11,26 @@
 
 namespace queen::sink {
 
-// A merge takes no more files once it has this many times the target size.
+// A merge takes no more input files once their total size is this many times the target size of a file.
 inline constexpr std::uint64_t kMergeTargetsMax = 4;
 
 struct MergePolicy {
-  std::uint64_t target_bytes = 0;  // a file below it is small
-  bool settled = false;            // no more files are expected soon
+  std::uint64_t target_bytes = 0;  // size of a merged file; smaller files are candidates for merging
+  bool settled = false;            // the Iceberg partition is expected to get no more files soon
   std::function<bool(const LiveFile&)> has_old_columns;
-  std::size_t files_max = kDefaultBounds.merged_files;  // in a merge
+  std::size_t files_max = kDefaultBounds.merged_files;  // the most input files of one merge
 };
 
 using FileRun = std::span<const LiveFile>;
 
-// Returns disjoint runs of `group`, which is consecutive files of one Iceberg partition. Rewriting each run
-// into files of the target size and at most one smaller file, and asking again, eventually returns nothing. A
-// settled group then has at most two small files, and none with old columns.
+// Returns disjoint sequences of files to merge, from `group`, the consecutive files of one Iceberg partition.
+// Rewriting each sequence into files of the target size and at most one smaller file, and asking again,
+// eventually returns nothing. If no more files are expected (`policy.settled`), at most two small files then
+// remain, and none with outdated columns.
 std::vector<FileRun> choose_runs(FileRun group, const MergePolicy& policy);
 
-// Returns whether rewriting `part` of a run from choose_runs() still makes progress.
+// Returns whether `part`, a piece of a sequence of files that choose_runs() selected, is still worth
+// rewriting by itself.
 bool needs_rewrite(FileRun part, const MergePolicy& policy);
 
 }  // namespace queen::sink

@@ -11,17 +11,20 @@
 namespace queen::sink {
 namespace {
 
-// The sink's KV namespace is exempt from a tenant's quotas, so its schema rows have limits of their own.
+// The most schemas, and bytes of them, that the sink stores for a tenant. Its KV namespace is exempt from the
+// tenant's quotas, so it needs limits of its own.
 constexpr std::uint32_t kSchemaRowsMax = 4096;
 constexpr std::uint64_t kSchemaBytesMax = 16 * kMiB;
 constexpr std::uint64_t kDecoderBytesPerSchemaByte = 4;
 constexpr const char* kSchemaTotalsKey = "schema:totals";
 
 constexpr int kWindowMissesMax = 48;
-// Once the lookups of one attempt have taken kSlowLookupsUs, it ends after this many misses.
+// Once requests to the schema registry have taken kSlowLookupsUs in total, the sink stops asking after this
+// many schema ids have yielded nothing.
 constexpr int kSlowMissesMax = 6;
 constexpr std::int64_t kSlowLookupsUs = 10 * kSecondUs;
-// How long a registry that answers for other ids may fail for one, before that id counts as unknown.
+// How long a schema registry that answers for other schema ids may fail for one, before that id counts as
+// unknown.
 constexpr std::int64_t kRefusalPatienceUs = 60 * kSecondUs;
 constexpr schema::SchemaId kProbeSchemaId = INT32_MAX;
 constexpr std::size_t kUnusableSchemasMax = 4096, kReasonBytesMax = 400;
@@ -42,14 +45,15 @@ std::uint32_t highest_row(const StoredSchemas& schemas) {
   return highest;
 }
 
-// One attempt to find the schemas of some ids. Each step does nothing once `stop_` is set.
+// One attempt to find the schemas with given ids, in the KV store or the schema registry. Each step does
+// nothing once `stop_` is set.
 class SchemaLookup {
  public:
   SchemaLookup(QueueContext& context, Lease& lease, const SchemaIdCounts& ids, std::string source)
       : context_(context), lease_(lease), ids_(ids), source_(std::move(source)) {}
 
-  // Returns the stored schemas of the ids, up to row number `row_max`. Rows never change, so once that row
-  // exists every call has the same result.
+  // Returns those wanted schemas that are in the KV store with a sequence number up to `row_max`. Stored
+  // schemas never change, so once that number exists every call has the same result.
   Task<FoundSchemas> stored(std::uint32_t row_max) {
     co_await load();
     if (stop_) co_return tl::unexpected(*stop_);
@@ -69,8 +73,9 @@ class SchemaLookup {
     co_await fetch_missing(misses_max);
     refused_since_us = refused_ ? std::optional(refused_since_us_) : std::nullopt;
 
-    // Another owner may meanwhile have stored one of the missing ids, with a lower row number than the
-    // highest that was found. A redo would use that row, so this attempt must use it too.
+    // Reads the stored schemas again. Another node may meanwhile have stored a missing one, with a lower
+    // sequence number than the highest that was found. A repetition of this upload would use that schema, so
+    // this attempt must use it too.
     co_return co_await stored(highest_row(found_));
   }
 
@@ -92,8 +97,8 @@ class SchemaLookup {
     report_unusable(id, why);
   }
 
-  // Adds the stored schemas of `ids_` to `found_`. It lists the rows instead of reading one per id, because a
-  // window may have far more ids than a tenant has rows.
+  // Adds the wanted schemas that are in the KV store to `found_`. It lists the rows instead of reading one
+  // per id, because the records may have far more schema ids than the tenant has schemas.
   Task<void> load() {
     for (const auto& entry : sink_.schemas->compiled(source_))
       if (ids_.contains(entry.first)) found_.insert(entry);
@@ -124,9 +129,9 @@ class SchemaLookup {
     found_[id] = *added;
   }
 
-  // Asks the registry for the ids that are not stored. Arbitrary bytes can look like an id, so not all can be
-  // tried. It takes the most frequent, the lowest and a random one in turn: a real id is usually frequent or
-  // low, and no producer can crowd it out of the random choice in every window.
+  // Asks the schema registry for the schema ids that are not stored. Arbitrary bytes in a value can look like
+  // an id, so not all can be tried. It takes the most frequent, the lowest and a random one in turn: a real
+  // id is usually frequent or low, and no producer can crowd it out of the random choice every time.
   Task<void> fetch_missing(int misses_max) {
     std::vector<std::pair<schema::SchemaId, std::uint64_t>> lowest, frequent;
     const auto sort = [&] {
@@ -162,7 +167,8 @@ class SchemaLookup {
     if (stop_ || error.code == Errc::not_found) co_return;
     if (error.code != Errc::unavailable) co_return remember_unusable(id, error.what);
 
-    // Asking for an id that does not exist shows whether the whole registry is down, or fails only for `id`.
+    // Asking for a schema id that does not exist shows whether the whole registry is down, or fails only for
+    // `id`.
     const auto probe = co_await ask(kProbeSchemaId);
     if (stop_) co_return;
     refused_ = probe || probe.error().code != Errc::unavailable;
@@ -171,8 +177,8 @@ class SchemaLookup {
     report_unusable(id, error.what);
   }
 
-  // Fetches one schema from the registry. An interrupt is checked only after a second, so that a drain still
-  // commits its window if the registry is quick.
+  // Fetches one schema from the registry. A request to stop is checked only after a second, so that a sink
+  // which is shutting down still commits its buffered records if the registry is quick.
   Task<Result<schema::Document>> ask(schema::SchemaId id) {
     std::stop_source cancel;
     Signal answered(sink_.executor);
@@ -190,8 +196,9 @@ class SchemaLookup {
     }
   }
 
-  // Stores a schema as the next row. The row and the totals are written together, on condition that neither
-  // has changed. So this needs no lease, and may be repeated after a write whose result is unknown.
+  // Stores a schema in a KV row, with the next sequence number. That row and the row with the tenant's totals
+  // are written together, on condition that neither has changed. So this needs no lease, and may be repeated
+  // after a write whose result is unknown.
   Task<void> store(schema::SchemaId id, const schema::Document& document) {
     const auto measure = [&]() -> Result<std::uint64_t> {
       const auto decoder = schema::compile(document);
@@ -205,7 +212,9 @@ class SchemaLookup {
 
     const std::string key = schema_key(source_, id);
     const AsyncSemaphore::Permit permit = co_await sink_.schema_writes.acquire();
-    while (!lease_.lost()) {  // each round stores a row, here or on another node
+    // Retries end, because a write conflicts only if another node has stored a schema, and their number is
+    // limited.
+    while (!lease_.lost()) {
       std::vector<machine::KvOp> reads{kv_get(key), kv_get(kSchemaTotalsKey)};
       const auto read = co_await sink_.calls.kv(std::move(reads));
       if (!read) co_return fail(read.error());
@@ -236,12 +245,13 @@ class SchemaLookup {
   const SchemaIdCounts& ids_;
   const std::string source_;
   StoredSchemas found_;
-  bool refused_ = false;               // the registry failed for an id, and answered the probe
-  std::int64_t refused_since_us_ = 0;  // monotonic
+  bool refused_ = false;  // the schema registry failed for one schema id, but answers other requests
+  // Monotonic time since which the registry has failed for single schema ids.
+  std::int64_t refused_since_us_ = 0;
   std::optional<RunStop> stop_;
 };
 
-// Returns nullopt if the window has no binary value.
+// Counts how many of a window's binary values have each schema id. Returns nullopt if it has no binary value.
 std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan) {
   std::optional<SchemaIdCounts> ids;
   for (const PlannedPartition& partition : plan.partitions)
@@ -261,7 +271,8 @@ Task<std::optional<RunStop>> pause_for_schemas(QueueContext& context, Lease& lea
   co_return interrupted(context, lease);
 }
 
-// Repeats `find` with the ids of the window. Returns nullopt as count_schema_ids() does.
+// Calls `find` with the schema ids in the window's records, and repeats it while it fails. Returns nullopt if
+// the window has no binary value.
 Task<std::optional<FoundSchemas>> wait_for_schemas(
     QueueContext& context, Lease& lease, const WindowPlan& plan,
     std::function<Task<FoundSchemas>(const SchemaIdCounts&)> find) {
@@ -272,8 +283,8 @@ Task<std::optional<FoundSchemas>> wait_for_schemas(
     FoundSchemas found = co_await find(*ids);
     if (found || found.error().state != QueueState::failed) co_return found;
 
-    // The window's records stay in memory during the wait, because the log may lose them meanwhile. They are
-    // given up only if memory is short, so that they do not delay other queues.
+    // The window's records stay in memory during the wait for the schema registry, because the log may lose
+    // them meanwhile. They are given up only if memory is short, so that they do not delay other queues.
     const MemoryBudget& memory = context.sink.shared.memory;
     if (found.error().awaited_schemas && memory.total() > memory.limit() / 4) co_return found;
     const auto stop = co_await pause_for_schemas(context, lease, found.error().why);

@@ -7,28 +7,33 @@
 
 namespace queen::sink {
 
-// The limit on the JSON of one value. Merges and reads beyond retention must be able to hold it.
+// Returns the size limit for the JSON that is decoded from one binary value. It depends on the memory
+// settings, because merges and reads from the lake must be able to hold the value.
 std::uint64_t json_bytes_max(const NodeSettings& node);
 
-// Returns the schemas of `ids`, after storing those that only the registry had. Ids stay unknown once
-// `misses_max` lookups have found nothing usable. Makes one attempt; the state `failed` has the cause.
-// `refused_since_us` is the caller's to keep between calls.
+// Returns the schemas with the given ids, from the KV store or else from the schema registry, in which case
+// it stores them. It stops asking the registry once `misses_max` ids have yielded nothing usable. Makes one
+// attempt; an error with the state `failed` has the cause. `refused_since_us` tracks how long the registry
+// has failed for single ids; keep it between calls.
 Task<tl::expected<StoredSchemas, RunStop>> look_up_schemas(QueueContext& context, Lease& lease,
                                                            const SchemaIdCounts& ids, int misses_max,
                                                            std::optional<std::int64_t>& refused_since_us);
 
-// The decoder is unset if the window is not decoded. choose_decoder() and restore_decoder() retry until they
-// are interrupted, and meanwhile the queue is unhealthy.
+// The decoder for a window's binary values; unset if they are not decoded. choose_decoder() and
+// restore_decoder() retry until they are interrupted, and meanwhile the queue is unhealthy.
 using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
-// For the first attempt at a window. Sets `format.decoding`. If it has to wait while memory is short, it
-// returns a stop with `awaited_schemas`. The caller then frees its records and calls await_schemas().
+// Finds the schemas for the first attempt to upload a window, records the choice in `format.decoding`, and
+// returns the decoder. If it has to wait for the registry while memory is short, it returns an error with
+// `awaited_schemas`. The caller then frees its records and calls await_schemas().
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                    WindowFormat& format);
-// Returns the decoder for a redo, from the stored schemas that `format` names. It uses neither the registry
-// nor the settings, so that the redo writes the same bytes as the first attempt.
+// Returns the decoder for repeating an interrupted upload, from the stored schemas that `format` names. It
+// uses neither the schema registry nor the settings, so that the same bytes are written as in the first
+// attempt.
 Task<WindowDecoder> restore_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                     const WindowFormat& format);
-// Returns the state `claiming` once the lookup that ended with `stop` succeeds, unless it is interrupted.
+// Repeats the schema lookup that failed with `stop` until it succeeds or the task is interrupted. On success
+// the result has the state `claiming`, which makes the queue start again at once.
 Task<RunStop> await_schemas(QueueContext& context, Lease& lease, const RunStop& stop);
 
 }  // namespace queen::sink

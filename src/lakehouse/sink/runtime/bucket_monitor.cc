@@ -6,8 +6,8 @@
 namespace queen::sink {
 namespace {
 
-// A node whose uploads failed although its probes succeed takes queues again this long after the last
-// failure.
+// A node that gave up its queues because its uploads failed, although it can read the bucket, takes queues
+// again this long after the last failure.
 constexpr std::int64_t kUploadRetryUs = 600 * kSecondUs;
 
 }  // namespace
@@ -21,8 +21,9 @@ std::int64_t BucketMonitor::failing_for_us() {
   return now - failing_since_us_;
 }
 
-// Writes the row `key` for one lease time. A failure is not reported here, because the presence heartbeat
-// then fails too, and the next round writes the row again.
+// Writes the KV row `key`, with the TTL of a lease, to tell the other nodes whether this one reaches the
+// bucket. A failure is not reported here, because this node's heartbeat then fails too, and the row is
+// written again soon.
 Task<void> BucketMonitor::announce(std::string key) {
   const LeaseRow row{.instance = sink_.node.instance,
                      .incarnation = make_incarnation(sink_.random),
@@ -42,7 +43,8 @@ void BucketMonitor::set_unreachable(bool unreachable) {
   }
 }
 
-// `instance` is the node that reaches the bucket; empty if there is none.
+// Decides whether this node must give up its queues because only others reach the bucket. `instance` is a
+// node that has announced that it does; empty if there is none.
 void BucketMonitor::set_reachable_from(const std::string& instance) {
   const BucketFailures failures = sink_.board.failures();
   if (!unreachable_ || instance.empty() || instance == sink_.node.instance) {
@@ -51,8 +53,8 @@ void BucketMonitor::set_reachable_from(const std::string& instance) {
     failures_at_offer_ = failures.count;
   }
 
-  // This node yields only if it fails again after another node has succeeded. When an outage of the whole
-  // bucket ends, the other node may merely have noticed that first.
+  // This node gives up its queues only if a request to the bucket fails again after another node has
+  // succeeded. When an outage of the whole bucket ends, the other node may merely have noticed that first.
   const bool yielding = failures_at_offer_ && failures.count > *failures_at_offer_;
   if (yielding && !sink_.yielding)
     sink_.log.warn(

@@ -16,20 +16,22 @@
 
 namespace queen::sink {
 
-// Used on the sink's executor. The arguments of the constructor must outlive it.
+// Makes this node give up its queues if it cannot use the bucket and other nodes can. Used on the sink's
+// executor. The arguments of the constructor must outlive it.
 class BucketMonitor {
  public:
   BucketMonitor(SinkContext& sink, Presence& presence, Interrupt& interrupt)
       : sink_(sink), presence_(presence), interrupt_(interrupt) {}
 
-  // Both run until the sink stops. They are separate because a probe can take minutes.
+  // watch() exchanges the bucket's reachability with other nodes through the KV store, and probe() tests the
+  // bucket. Both run until the sink stops. They are separate because a test can take minutes.
   Task<void> watch();
   Task<void> probe();
-  // Call it when the sink stops.
+  // Cancels the request that is testing the bucket, if any. Call it when the sink stops.
   void cancel_probe();
 
  private:
-  // Returns how long all requests of this node have failed.
+  // Returns for how long all of this node's requests to the bucket have been failing.
   std::int64_t failing_for_us();
   Task<void> announce(std::string key);
   void set_unreachable(bool unreachable);
@@ -39,12 +41,14 @@ class BucketMonitor {
   Presence& presence_;
   Interrupt& interrupt_;
   BucketFailures seen_;
-  // The monotonic times at which the first and the last of the current failures were seen.
+  // The monotonic times at which the first and the last of the current series of failed bucket requests were
+  // seen.
   std::int64_t failing_since_us_ = 0, failed_at_us_ = 0;
   bool unreachable_ = false;  // the bucket is unreachable from this node
-  bool requested_ = false;    // the row `unreachable` exists
+  bool requested_ = false;    // some node has announced in the KV store that it cannot reach the bucket
   bool probing_ = false;
-  std::optional<std::uint64_t> failures_at_offer_;  // BucketFailures::count when `reachable` was first seen
+  // This node's count of failed bucket requests when it first saw that another node reaches the bucket.
+  std::optional<std::uint64_t> failures_at_offer_;
 };
 
 }  // namespace queen::sink

@@ -32,7 +32,8 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   EngineSettings out;
   out.trim_erased = [&context](OffsetRange& range) { return trim_erased(context, range); };
   out.target_bytes = sink.unit.target_bytes;
-  // The records of a decoded window and its object fit in the budget together.
+  // Decoding binary values makes a data object larger than its records. So windows are kept small enough for
+  // both to fit in the memory budget together.
   if (sink.unit.decodes(context.queue))
     out.target_bytes = std::min(out.target_bytes, sink.node.memory_bytes / (1 + kDecodedObjectGrowth));
   out.max_window_us = sink.unit.max_window_us;
@@ -40,7 +41,8 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.align = sink.unit.align;
   out.start = start;
 
-  // In-flight fetches are not charged to the budget, so limit their total size to a sixteenth of it.
+  // Reads of the log that are in flight are not charged to the memory budget, so their total size is limited
+  // to a sixteenth of it.
   constexpr std::uint64_t kPartsOfBudget = 16;
   out.fetch_calls_max = static_cast<std::size_t>(sink.node.fetch_concurrency);
   out.fetch_call_bytes_max =
@@ -52,8 +54,9 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.fetch_bytes_max = sink.node.bounds.fetch_entry_bytes;
   out.discovery_page = sink.node.bounds.discovery_page;
 
-  // The read semaphore already limits the probes in flight. So seeks are issued in large batches, because
-  // each step of the engine scans all partitions that wait for one.
+  // Searches for a partition's offset at a given time are issued in large batches, because each step of the
+  // WindowEngine scans all partitions that wait for one. The node's semaphore for log reads still limits how
+  // many run at once.
   out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = sink.node.checkpoint_every;
   return out;
@@ -65,8 +68,8 @@ QueueState state_of(EngineState state) {
   return state == EngineState::commit ? QueueState::commit : QueueState::filling;
 }
 
-// Returns the first entry error that the engine will retry, or an empty string. The caller must back off to
-// avoid a busy loop.
+// Returns the first per-partition error in a fetch that the sink will retry, or an empty string. The caller
+// must back off to avoid a busy loop.
 std::string retriable_entry_error(const FetchResponse& response) {
   for (const FetchedEntry& entry : response.entries) {
     if (entry.error != kErrorUnknown && entry.error != kErrorOutOfRange && !entry.error.empty())
@@ -86,7 +89,8 @@ Task<RunStop> QueueRun::run() {
     if (lease_.lost()) co_return lost_lease();
     if (engine_->missing()) co_return end_for_missing_queue();
 
-    // The records of a deleted queue cannot be read again, so they are committed before a stop.
+    // The buffered records of a deleted queue cannot be read again, so they are committed even if the task is
+    // asked to stop.
     if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
     if (engine_->draining() && engine_->committed_in_drain()) {
       co_await finish_drain();
@@ -101,8 +105,8 @@ Task<RunStop> QueueRun::run() {
 
     if (!stop) stop = cannot_read_;
     if (!stop) {
-      // If the starting point cannot be stored, the run ends without publish(), because the status must not
-      // show a starting point that is not stored.
+      // If the time at which copying of the queue starts cannot be stored, the loop ends without publishing
+      // the queue's status, which must not show a start that is not stored.
       stop = co_await record_start();
       if (stop) break;
       stop = co_await account_for_removed_records();
@@ -116,7 +120,8 @@ Task<RunStop> QueueRun::run() {
 }
 
 RunStop QueueRun::end_for_missing_queue() {
-  // Once the tombstones are gone, no later run can count the skipped records of the deleted queue again.
+  // Once the tombstones (KV rows that describe the deleted queue's partitions) are gone, its skipped records
+  // cannot be counted again, so the count is carried over.
   const bool has_tombstones = !tombstones_.keys.empty();
   if (!has_tombstones) context_.skipped_before = context_.row.records_skipped;
 
@@ -125,8 +130,8 @@ RunStop QueueRun::end_for_missing_queue() {
           .idle = !has_tombstones && maintainer_.idle(sequence_.pointer())};
 }
 
-// Finds and counts the records that left the log before they were mirrored, and then deletes the KV rows that
-// were kept as evidence of them.
+// Finds and counts the records that left the log before they were copied to the lake, and then deletes the KV
+// rows that were kept as evidence of them.
 Task<std::optional<RunStop>> QueueRun::account_for_removed_records() {
   auto stop = co_await verify_lost();
   if (!stop) stop = co_await sequence_.count_lost(*engine_);
@@ -140,8 +145,9 @@ Task<std::optional<RunStop>> QueueRun::account_for_removed_records() {
 }
 
 Task<std::optional<RunStop>> QueueRun::update_table() {
-  // A pending redo may yet find that the bucket is ahead of this log. The table and its entry in Glue then
-  // belong to another data directory, so neither is written before the redo has committed.
+  // While an interrupted upload is being repeated, the sink may yet find that the bucket was written by
+  // another data directory. So neither the Iceberg table nor its entry in Glue is written before that upload
+  // has committed.
   std::optional<RunStop> stop;
   if (!engine_->redo())
     stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
@@ -152,10 +158,11 @@ Task<std::optional<RunStop>> QueueRun::update_table() {
   co_return std::nullopt;
 }
 
-// Frees the buffered records while the queue waits for schemas. Their window has no intent yet, so the next
-// run can read them again.
+// Frees the buffered records while the queue waits for the schema registry. Their upload has not been
+// announced yet, so they can simply be read again afterwards.
 Task<void> QueueRun::free_records() {
-  std::unique_ptr<WindowEngine> engine = std::move(engine_);  // watch() reads engine_ meanwhile
+  // Moved out first, because watch() reads `engine_` while another thread destroys the engine.
+  std::unique_ptr<WindowEngine> engine = std::move(engine_);
   co_await run_long([&] { engine.reset(); });
   context_.row.buffered_bytes = 0;
   context_.report_memory(0);
@@ -172,11 +179,13 @@ Task<void> QueueRun::watch(Signal& end) {
     const std::int64_t now = context_.now_us();
     if (interrupted(context_, lease_)) maintainer_.interrupt();
     if (context_.interrupt.stopping() && !give_up_at_us) give_up_at_us = now + node.shutdown_grace_us;
-    // After the grace period, the run is aborted as if it had lost the lease. An unfinished window keeps its
-    // intent, and the next run, which may have corrected settings, redoes it.
+    // After the shutdown grace period, work on the queue is aborted as if the lease were lost. An unfinished
+    // upload stays announced in the KV store, and is repeated after the restart, perhaps with corrected
+    // settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
 
-    // During a long step no discovery reports the safe time, so it is read here to keep the lag current.
+    // The log's current time normally comes with each listing of changed partitions. During a long upload
+    // there is none, so it is read here to keep the reported lag current.
     if (!engine_ || now - safe_time_seen_us_ < node.discovery_interval_us + kWatchIntervalUs) continue;
     ChangedRequest one_row;
     one_row.limit = 1;
@@ -221,8 +230,8 @@ Task<std::optional<RunStop>> QueueRun::start() {
   co_return std::nullopt;
 }
 
-// A log from a backup may have records that were erased since, and those must not reach a lake again. So the
-// run waits until sync_erasures() has repeated the erasures that the bucket records.
+// A log from a backup may have records that were erased since, and those must not reach a lake again. So
+// copying waits until sync_erasures() has repeated the erasures that the bucket records.
 Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
@@ -232,9 +241,10 @@ Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
   co_return std::nullopt;
 }
 
-// Messages that the broker has made from restored timers, dead letters or staged records may be covered by an
-// erasure that is yet to be repeated. The bucket has just responded, so sync_erasures() should do that soon.
-// The wait is limited, because sync_erasures() needs LIST, and mirroring must not depend on that.
+// After a restore from a backup, waits for the erasures that the bucket records, because they may cover
+// messages that the broker has since made from restored timers, dead letters or staged records. The bucket
+// has just responded, so sync_erasures() should repeat them soon. The wait is limited, because
+// sync_erasures() needs LIST, and copying records must not depend on that.
 Task<std::optional<RunStop>> QueueRun::wait_for_derived_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;
@@ -246,7 +256,8 @@ Task<std::optional<RunStop>> QueueRun::wait_for_derived_erasures() {
   co_return std::nullopt;
 }
 
-// Moves `restored.point` into the new engine.
+// Creates the WindowEngine, which decides what to read from the queue. It moves the recovered state out of
+// `restored.point`.
 Task<void> QueueRun::create_engine(Restored& restored) {
   RestorePoint& point = restored.point;
   const std::uint64_t committed_k = point.committed ? point.committed->k : 0;
@@ -257,7 +268,8 @@ Task<void> QueueRun::create_engine(Restored& restored) {
     for (const CheckpointPart& part : checkpoint->parts) positions += part.count;
   }
 
-  // The builder thread must not assign `engine_`, because watch() reads it on the sink's executor.
+  // The encoding thread that may construct the engine must not assign `engine_`, because watch() reads it on
+  // the sink's executor.
   std::unique_ptr<WindowEngine> engine;
   co_await context_.sink.run_for_partitions(positions, [&] {
     engine = std::make_unique<WindowEngine>(engine_settings(context_, restored.start), std::move(point));
@@ -276,21 +288,22 @@ Task<std::optional<RunStop>> QueueRun::restore_skipped(const Restored& restored)
   recounts_skipped_ = restored.point.start || from_earliest;
   if (restored.point.committed) co_return std::nullopt;
 
-  // The log cleaner waits for a sink's first window. So until that is committed, the bases of a compacted
-  // topic hold only records that the sink has never read, which count as skipped.
+  // Kafka's log cleaner waits for a sink's first commit. So until then, any records of the topic that are
+  // already compacted were compacted before the sink began. It never reads them, and they count as skipped.
   compacted_ = context_.sink.calls.compacted_records(context_.queue);
 
-  // If the setting has changed from `latest` to `earliest` before the first window, the records that `latest`
-  // skipped are mirrored after all. The stored count then drops to those in the bases.
+  // If QUEEN_S3_START has changed from `latest` to `earliest` before the first commit, the records that
+  // `latest` skipped are copied after all. The stored count of skipped records then drops to those that were
+  // already compacted.
   const bool changed = from_earliest && restored.chosen_start && !restored.point.intent;
   if (!changed || skipped_stored_ <= compacted_) co_return std::nullopt;
   skipped_stored_ = compacted_;
   co_return co_await sequence_.write_skipped(compacted_);
 }
 
-// Reports the records that the log has and the windows of a continuation lack as lost. The engine cannot find
-// them, because it reads no record that is older than the pointer, and notices only offsets that have left
-// the log.
+// After `queenctl lake continue`, reports as lost the records that the log has but the windows taken over
+// from the bucket lack. The WindowEngine cannot find them, because it reads no record that is older than the
+// last commit, and notices only offsets that have left the log.
 Task<std::optional<RunStop>> QueueRun::find_given_up() {
   const Committed& pointer = sequence_.pointer();
   if (!pointer.unreported_from) co_return std::nullopt;
@@ -303,8 +316,8 @@ Task<std::optional<RunStop>> QueueRun::find_given_up() {
   co_return std::nullopt;
 }
 
-// Clears Committed::unreported_from once manifests have named every record that the windows of a continuation
-// lack, so that no later run compares them with the log again.
+// After `queenctl lake continue`, clears Committed::unreported_from once manifests have reported every record
+// that the lake lacks, so that the log is not compared with the lake again at each restart.
 Task<std::optional<RunStop>> QueueRun::end_continuation() {
   const bool examined = engine_->missing() || engine_->positions_known();
   if (!sequence_.pointer().unreported_from || !examined || !engine_->between_windows() ||
@@ -326,14 +339,15 @@ Task<std::optional<RunStop>> QueueRun::prepare_redo() {
   co_return std::nullopt;
 }
 
-// Returns the log time, in µs, before which no later window has a record.
+// Returns the log time, in µs, before which the lake will get no further records.
 std::int64_t QueueRun::complete_through() const {
   const std::int64_t read_through = engine_->missing() ? last_safe_time_ - context_.sink.node.safe_guard_us
                                                        : engine_->complete_through().value_or(0);
   return std::max(sequence_.pointer().t_end, read_through);
 }
 
-// Between two windows, starts a pass of maintenance if one is due, and commits what a pass has prepared.
+// Between two uploads of records, starts the maintenance of the table if it is due, and commits any change
+// that maintenance has prepared.
 Task<std::optional<RunStop>> QueueRun::maintain() {
   if (!engine_->between_windows() || last_safe_time_ == 0 || context_.interrupt.any()) co_return std::nullopt;
 
@@ -345,7 +359,8 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
                        .now = last_safe_time_,
                        .queue_missing = engine_->missing()});
 
-  // The run of a deleted queue ends after this step, so it cannot leave the pass in the background.
+  // Work on a deleted queue ends after this step, so its table's maintenance is awaited instead of being left
+  // in the background.
   if (engine_->missing()) {
     if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
     co_await maintainer_.wait();
@@ -355,14 +370,15 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
   co_return co_await commit_maintenance();
 }
 
-// Commits the maintainer's window, or leaves it for a later step if it needs a checkpoint that cannot be
-// written yet.
+// Commits the change of the table's files that maintenance has prepared. It is left for later if a checkpoint
+// of the read offsets must be written first and cannot be yet.
 Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
   const Committed& pointer = sequence_.pointer();
   const MaintenanceIntent intent = maintainer_.window(pointer, complete_through());
 
-  // Once records have left the lake, only a checkpoint shows the next owner that they were mirrored. So one
-  // is written first. An expiry waits while the engine is still rereading committed records.
+  // Once records have been removed from the lake, only a checkpoint of the read offsets shows the queue's
+  // next owner that they were copied. So one is written first. An expiry waits while the sink is still
+  // rereading committed records to find those offsets.
   const bool expires = intent.operation == Operation::expire;
   if (expires && engine_->rereading()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
@@ -372,10 +388,12 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
     auto ended = co_await write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
-  // The engine offers no checkpoint while it knows of a loss that no window has reported yet.
+  // An expiry also waits if there is still no checkpoint. None can be made while a loss of records is known
+  // that no manifest has reported yet.
   if (expires && !sequence_.checkpointed() && !engine_->missing()) co_return std::nullopt;
 
-  // The bucket is checked before the intent is stored, because from then on the window must be committed.
+  // The bucket is checked before the maintenance commit is announced in the KV store, because from then on it
+  // must be carried out.
   auto stop =
       co_await check_before_commit(context_, lease_, pointer, std::span(&maintainer_.first_upload(), 1));
   if (!stop) stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
@@ -448,7 +466,8 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
   auto losses = co_await loss_check_.find_lost(std::move(removed), sequence_.pointer().inventory);
   if (!losses) co_return std::move(losses.error());
 
-  // An unknown loss is stored at once, because after the next checkpoint no run would find its ranges again.
+  // A report of records that may be lost is stored at once, because after the next checkpoint their offsets
+  // would never be examined again.
   if (!losses->unknown.empty()) {
     auto stop = co_await sequence_.write_unknown_loss(std::move(losses->unknown));
     if (stop) co_return stop;
@@ -457,7 +476,8 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
   co_return std::nullopt;
 }
 
-// Deletes tombstones whose records are all committed or reported lost. A later step retries failures.
+// Deletes the tombstones (KV rows that describe deleted partitions) whose records are all committed to the
+// lake or reported lost. A later call retries failures.
 Task<void> QueueRun::delete_tombstones() {
   if (sequence_.pointer().unreported_from) co_return;
   const std::size_t per_call = context_.sink.node.bounds.deleted_tombstones;
@@ -474,8 +494,9 @@ Task<void> QueueRun::delete_tombstones() {
   }
 }
 
-// Deletes the KV rows of early removals, which the stored baseline has made unnecessary. Each step deletes
-// one page, and a later step retries failures.
+// Deletes the KV rows in which the broker noted offsets that left the log before the sink first read the
+// queue. They are not needed once the sink has stored each partition's start offset. Each call deletes one
+// page, and a later call retries failures.
 Task<void> QueueRun::delete_early_removals() {
   if (!early_removals_left_ || context_.interrupt.any()) co_return;
   machine::KvOp list = kv_list(machine::early_removal_prefix(context_.sink.unit.sink, context_.queue));
@@ -489,7 +510,8 @@ Task<void> QueueRun::delete_early_removals() {
   if (early_removals_left_) std::ignore = co_await lease_.write_fenced(std::move(deletions));
 }
 
-// Commits the open window if it is old, large or cannot be reread. Otherwise the next owner rereads it.
+// Begins to stop working on the queue. The buffered records are committed first if they are old, large or no
+// longer in the log. Otherwise the queue's next owner rereads them.
 void QueueRun::begin_drain() {
   const EngineStatus status = engine_->status();
   const bool aged = status.lag_us.value_or(0) >= kDrainCommitMinLagUs && status.buffered_weight > 0;
@@ -542,7 +564,8 @@ Task<std::optional<RunStop>> QueueRun::step() {
   co_await fetches.join();
 
   if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
-  // No action is outstanding, so the engine should have issued one. Sleep rather than spin if it did not.
+  // The WindowEngine should always have something to do here, if only to wait. If it returned no action, this
+  // sleeps rather than spins.
   if (!acted_ && !engine_->draining() && !engine_->missing())
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   co_return std::nullopt;
@@ -559,7 +582,8 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<CheckpointAction>(&action))
     co_return co_await perform_checkpoint(std::move(due->checkpoint));
 
-  // What remains is an IdleAction, because step() performs seeks and fetches itself.
+  // The only other action that gets here tells the sink to wait for new records (IdleAction), because step()
+  // performs the reads of the log itself.
   co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   engine_->on_idle_done();
   co_return std::nullopt;
@@ -613,7 +637,8 @@ Task<std::optional<RunStop>> QueueRun::perform_checkpoint(Checkpoint checkpoint)
   co_return stop;
 }
 
-// Reads one discovery page. The last page of a pass includes all tombstones that the engine has not seen.
+// Reads one page of the list of the queue's changed partitions. The last page also gets all new tombstones
+// (KV rows that describe deleted partitions).
 Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
   request.tombstones_of_sink = context_.sink.unit.sink;
   request.tombstones_after = tombstones_.after;
@@ -663,7 +688,8 @@ Task<void> QueueRun::discover(ChangedRequest request) {
   co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, retry_after_us));
 }
 
-// A node that lacks an encryption key ends the run, which releases the queue to the nodes that have it.
+// Reads records from the log. If this node lacks their encryption key, it stops working on the queue, which
+// releases the queue to the nodes that have the key.
 Task<CallOutcome<FetchResponse>> QueueRun::call_fetch(std::vector<FetchRequest> requests) {
   auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
   if (!response && response.error().cls == CallClass::config)
@@ -671,7 +697,8 @@ Task<CallOutcome<FetchResponse>> QueueRun::call_fetch(std::vector<FetchRequest> 
   co_return response;
 }
 
-// Runs one seek probe with retries. Returns nullopt on failure or interruption.
+// Does one read of the log, with retries, for the search for a partition's offset at a given time. Returns
+// nullopt on failure or interruption.
 Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
   for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
     const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
@@ -690,22 +717,24 @@ Task<void> QueueRun::seek(SeekAction action) {
   std::uint64_t log_start = action.bounds.log_start;
   while (!search.finished()) {
     auto entry = co_await probe(search.request());
-    if (interrupted(context_, lease_)) co_return;  // the run is ending, so the engine needs no result
+    // Work on the queue is ending, so the search for the offset needs no result.
+    if (interrupted(context_, lease_)) co_return;
     if (!entry || entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id)) {
-      search.give_up();  // the probe failed, or the partition was deleted
+      search.give_up();  // reading the log failed, or the partition was deleted
     } else {
       log_start = std::max(log_start, entry->log_start);
       search.on_response(*entry);
     }
   }
 
-  // If retention has moved the partition's start up to the result during the search, it may have removed the
-  // record that was sought. The seek then counts as failed.
+  // If retention has moved the partition's start up to the offset that the search by time found, it may have
+  // removed the record that was sought. The search then counts as failed.
   const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
   engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
 
-// Checks the budget after acquiring the permit, because earlier readers may have used it up.
+// Waits for a permit to read the log, and for room in the memory budget. The budget is checked after the
+// permit is acquired, because earlier readers may have used it up.
 Task<AsyncSemaphore::Permit> QueueRun::acquire_read_permit() {
   SinkNode& node = context_.sink.shared;
   while (true) {
@@ -749,8 +778,8 @@ void QueueRun::update_safe_time(std::int64_t safe_time) {
   safe_time_seen_us_ = context_.now_us();
 }
 
-// The health report carries the time at which the safe time was observed, so that reporting an old safe time
-// again does not make the queue seem up to date.
+// Updates how far the lake lags behind the log. The health check is also told when the log's time was read,
+// so that reporting an old reading again does not make the queue seem up to date.
 void QueueRun::report_lag() {
   QueueRow& row = context_.row;
   row.safe_time = safe_time_;
@@ -779,7 +808,8 @@ void QueueRun::publish() {
   context_.publish();
 
   const MemoryBudget& memory = context_.sink.shared.memory;
-  // When over budget, read only what is needed to close the window.
+  // When the tenant is over its memory budget, the sink reads only what it needs to finish the current window
+  // of records.
   engine_->set_read_pace(memory.exceeded(context_.memory_key) ? WindowEngine::ReadPace::narrow
                                                               : WindowEngine::ReadPace::full);
   if (status.state != EngineState::filling || !memory.must_close(context_.memory_key)) return;

@@ -19,18 +19,20 @@ namespace queen::sink {
 
 class QueueRun {
  public:
-  // The arguments outlive the run.
+  // `context`, `lease` and `glue` must outlive this object.
   QueueRun(QueueContext& context, Lease& lease, GluePublisher& glue);
-  // Runs until the lease is lost, the queue is missing or drained, or a step fails permanently.
+  // Copies the queue to the bucket until its lease is lost, the queue does not exist, the task is asked to
+  // stop or hand it off, or a step fails permanently.
   Task<RunStop> run();
-  // Runs concurrently with run() until `end` is set. Keeps the lag current during long steps, and aborts the
-  // run when the shutdown grace period expires.
+  // Runs concurrently with run() until `end` is set. Keeps the queue's reported lag current during long
+  // uploads, and aborts run() when the shutdown grace period expires.
   Task<void> watch(Signal& end);
-  // Ends the work that run() has started in the background. Await it after run(), however that has ended.
+  // Ends the table maintenance that run() has started in the background. Await it after run(), however that
+  // has ended.
   Task<void> finish() { return maintainer_.stop(); }
 
  private:
-  // Starting a run.
+  // These methods recover the queue's sink state after its lease is acquired.
   Task<std::optional<RunStop>> start();
   Task<std::optional<RunStop>> wait_for_missing_erasures();
   Task<std::optional<RunStop>> wait_for_derived_erasures();
@@ -39,7 +41,7 @@ class QueueRun {
   Task<std::optional<RunStop>> find_given_up();
   Task<std::optional<RunStop>> prepare_redo();
 
-  // Performing the engine's actions.
+  // These methods perform the reads, uploads and commits that the WindowEngine asks for.
   Task<std::optional<RunStop>> step();
   Task<std::optional<RunStop>> perform(Action action);
   Task<std::optional<RunStop>> perform_intent(IntentAction action);
@@ -55,7 +57,7 @@ class QueueRun {
   Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);
 
-  // Recording, after each step, which records are skipped or lost.
+  // These methods record, after each batch of reads or uploads, which records the sink has skipped or lost.
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> account_for_removed_records();
   Task<std::optional<RunStop>> verify_lost();
@@ -64,25 +66,26 @@ class QueueRun {
   Task<void> delete_tombstones();
   Task<void> delete_early_removals();
 
-  // Updating the table after each step.
+  // These methods update and maintain the queue's Iceberg table after each batch of reads or uploads.
   Task<std::optional<RunStop>> update_table();
   Task<std::optional<RunStop>> maintain();
   Task<std::optional<RunStop>> commit_maintenance();
   std::int64_t complete_through() const;
 
-  // Ending a run.
+  // These methods end this node's work on the queue.
   RunStop end_for_missing_queue();
   Task<void> free_records();
   void begin_drain();
   Task<void> finish_drain();
 
-  // Updating the queue's status.
+  // These methods update the queue's status and its lag.
   void publish();
   void update_safe_time(std::int64_t safe_time);
   void report_lag();
 
-  // Runs a call of the engine that visits all its partitions, on a builder thread if they are many. No read
-  // may be in flight, because its completion would use the engine at the same time.
+  // Runs a call of the WindowEngine that visits all of the queue's partitions, on an encoding thread if they
+  // are many. No read of the log may be in flight, because its completion would use the engine at the same
+  // time.
   Task<void> run_long(std::function<void()> work) {
     return context_.sink.run_for_partitions(context_.row.partitions, std::move(work));
   }
@@ -90,33 +93,42 @@ class QueueRun {
   QueueContext& context_;
   Lease& lease_;
   GluePublisher& glue_;
-  // Held during a redo, from reading the window back from the bucket until its commit.
+  // The permit for holding data from a tenant's bucket in memory. It is held while an interrupted upload is
+  // repeated, from reading its objects back until the commit.
   RecoveryPermit recovery_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
-  std::optional<std::int64_t> safe_time_;  // the highest reported by the broker
-  std::int64_t safe_time_seen_us_ = 0;     // monotonic time of the last report
+  // The highest log time, as reported by the broker, before which no new record can appear.
+  std::optional<std::int64_t> safe_time_;
+  std::int64_t safe_time_seen_us_ = 0;  // monotonic time at which the broker last reported its log time
   Maintainer maintainer_{context_, lease_};
-  std::int64_t last_safe_time_ = 0;  // of the last discovery, even if the queue was missing
+  // The log time in the last listing of changed partitions, even if the queue did not exist.
+  std::int64_t last_safe_time_ = 0;
   LossCheck loss_check_{context_, lease_};
   struct {
-    std::string after;                              // key of the last tombstone passed to the engine
-    std::multimap<std::int64_t, std::string> keys;  // not yet deleted, by newest timestamp
+    std::string after;  // key of the last KV row about deleted partitions that was read
+    // Keys of the KV rows about deleted partitions that are yet to be deleted, by the time of their newest
+    // record.
+    std::multimap<std::int64_t, std::string> keys;
   } tombstones_;
   std::uint64_t skipped_stored_ = 0;
-  // Set if an earlier run had the same starting point, and so may have counted the same skipped records.
+  // Set if the sink had the same starting point in the queue before a restart or takeover, and so may already
+  // have counted the same skipped records.
   bool recounts_skipped_ = false;
-  // The records that were in the bases of a compacted topic when the sink began the queue. They count as
+  // How many records Kafka's log cleaner had already compacted when the sink began the queue. They count as
   // skipped.
   std::uint64_t compacted_ = 0;
-  // Records that a continuation gave up, although the log still had them when this run began. See
-  // Committed::unreported_from.
+  // Records that `queenctl lake continue` accepted as lost, although the log still had them when this node
+  // took the queue.
   OffsetRanges given_up_;
   bool baseline_due_ = false;
-  bool early_removals_left_ = false;           // the baseline is stored, and early removals may remain
-  bool acted_ = false;                         // the last step had something to do
-  std::optional<std::int64_t> fetch_wait_us_;  // backoff after a failed fetch in this step
-  std::optional<RunStop> cannot_read_;         // set if this node's settings keep it from reading the queue
+  // The broker's KV rows about offsets that were removed before the sink's first read are obsolete, and some
+  // may remain.
+  bool early_removals_left_ = false;
+  bool acted_ = false;  // the WindowEngine returned at least one action in the last step
+  std::optional<std::int64_t> fetch_wait_us_;  // how long to back off, if a read of the log has just failed
+  // Set if this node cannot read the queue, for lack of an encryption key.
+  std::optional<RunStop> cannot_read_;
 };
 
 }  // namespace queen::sink

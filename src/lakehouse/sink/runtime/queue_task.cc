@@ -18,14 +18,15 @@ RunStop stop_from_exception(const std::exception& thrown) {
   return {QueueState::failed, std::string("the queue task threw an exception: ") + thrown.what()};
 }
 
-// Refreshes the lease periodically until `end` is set. Aborts the run if the node yields its queues.
+// Refreshes the queue's lease periodically until `end` is set. Aborts work on the queue if this node must
+// give up its queues because it cannot reach the bucket.
 Task<void> refresh_lease_loop(QueueContext& context, Lease& lease, Signal& end) {
   while (!end.is_set() && !lease.lost()) {
     const bool over = co_await end.wait_for(lease.refresh_every_us());
     if (over || lease.lost()) co_return;
     if (context.sink.yielding) {
       lease.mark_lost();
-      context.interrupt.hand_off();  // ends a backoff
+      context.interrupt.hand_off();  // wakes the queue's task if it is sleeping before a retry
       co_return;
     }
 
@@ -64,7 +65,8 @@ Task<void> QueueTask::ownership_loop() {
   context_.log.info("queue_task_started", {{"instance", sink.node.instance}});
   Next next = Next::again;
   while (next == Next::again && !context_.interrupt.stopping()) {
-    // A queue that was handed off stays `released` until a node holds it again.
+    // A queue that this node has given up for another to take keeps the status `released` until a node holds
+    // it again.
     if (context_.row.state != QueueState::released) context_.set_state(QueueState::claiming);
     Lease lease(sink.calls,
                 {.key = lease_key(sink.unit.sink, context_.queue),
@@ -80,7 +82,8 @@ Task<void> QueueTask::ownership_loop() {
       co_return;
     }
 
-    // A run that gave up its lease because the node yields has handed its queue off, and has not been fenced.
+    // If this node gave up the lease because it cannot reach the bucket, that counts as handing the queue
+    // off, not as losing the lease (`fenced`).
     if (sink.yielding && stop.state == QueueState::fenced) stop = {QueueState::drained, ""};
     co_await lease.release();
     reset_run_state();
@@ -115,7 +118,8 @@ Task<bool> QueueTask::acquire(Lease& lease) {
   co_return false;
 }
 
-// Claims a free lease after the delay that claim_at_us() sets, polling it in the meantime.
+// Claims a queue's free lease after a delay that grows with this node's load, so that the least loaded node
+// gets it. Polls the lease in the meantime.
 Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   SinkContext& sink = context_.sink;
   take_tickets();
@@ -143,7 +147,8 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   co_return false;
 }
 
-// A nonexistent queue does not count towards the sink's share, but is still delayed by the node's load.
+// Counts this queue among those that the node holds or is claiming. A queue that does not exist counts for
+// the node's load, but not towards its share of the sink's queues.
 void QueueTask::take_tickets() {
   node_ticket_ = context_.sink.shared.claims.take();
   context_.sink_ticket = context_.absent ? ClaimOrder::Ticket() : context_.sink.claims.take();
@@ -180,7 +185,8 @@ Task<void> QueueTask::wait_after_failure(const CallError& error) {
   SinkContext& sink = context_.sink;
   const std::int64_t ttl = sink.node.lease_ttl_us;
   context_.record_error("cannot_claim", format_error("lease claim", error));
-  // The queue counts towards this node's health, because the node cannot tell whether another one mirrors it.
+  // A queue whose lease cannot be read or claimed counts towards this node's health, because the node cannot
+  // tell whether another one copies it.
   sink.board.health_begin(context_.queue, context_.now_us());
 
   failures_ = std::min(failures_ + 1, 16);
@@ -245,7 +251,7 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   QueueRun run(context_, lease, glue_);
   background.start(run.watch(end));
 
-  // An exception fails only this run, which is retried after a minute.
+  // An exception fails only this queue, which is tried again after a minute.
   RunStop stop;
   try {
     stop = co_await run.run();
@@ -276,7 +282,8 @@ void QueueTask::reset_run_state() {
   drop_tickets();
 }
 
-// Discards a hand-off request that arrived while the queue was not running.
+// Discards a request to give the queue to another node, if it arrived while this node was not copying the
+// queue.
 void QueueTask::drop_hand_off() {
   if (!context_.interrupt.any() || context_.interrupt.stopping()) return;
   context_.interrupt.hand_off_done();
@@ -284,7 +291,7 @@ void QueueTask::drop_hand_off() {
 }
 
 Task<QueueTask::Next> QueueTask::wait_before_retry(std::int64_t us) {
-  drop_hand_off();  // a stale request must not shorten the delay
+  drop_hand_off();  // an old request to give up the queue must not cut this pause short
   co_await context_.interrupt.pause(us);
   drop_hand_off();
   co_return context_.interrupt.stopping() ? Next::end : Next::again;
@@ -294,8 +301,8 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
   SinkContext& sink = context_.sink;
   context_.set_absent(stop.state == QueueState::missing);
   context_.row.failing = stop.state == QueueState::failed;
-  // A queue that is fenced again and again makes no progress, so it counts towards this node's health until
-  // another node holds it.
+  // A queue whose lease this node loses again and again makes no progress, so like a failed one it counts
+  // towards this node's health until another node holds it.
   if (stop.state != QueueState::failed && stop.state != QueueState::fenced)
     sink.board.health_forget(context_.queue);
 

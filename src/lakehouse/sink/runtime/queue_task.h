@@ -11,20 +11,23 @@
 
 namespace queen::sink {
 
-// Used on the sink's executor. Must outlive run().
+// Competes for one queue's lease, and copies the queue to the bucket while it holds it. Used on the sink's
+// executor. The object must outlive its run().
 class QueueTask {
  public:
   QueueTask(SinkContext& sink, std::string queue) : context_(sink, std::move(queue)) {}
 
-  // Returns after stop(), with the lease released, or after a simulated crash. Restarts a minute after an
-  // exception.
+  // Claims and copies the queue repeatedly. Returns after stop(), with the lease released, or after a
+  // simulated crash. Restarts a minute after an exception.
   Task<void> run();
-  // Drains the queue and makes run() return.
+  // Finishes or abandons the queue's current upload, releases its lease and makes run() return.
   void stop() { context_.interrupt.stop(); }
-  // Drains the queue, releases the lease and resumes polling.
+  // Gives the queue to another node: finishes or abandons its current upload, releases the lease and resumes
+  // polling it.
   void hand_off() { context_.interrupt.hand_off(); }
 
-  // After this monotonic time, run() also returns if the queue is missing and its lake needs no work.
+  // After the monotonic time `us`, run() also returns if the queue does not exist and its files in the bucket
+  // need no work.
   void keep_until(std::int64_t us) { keep_until_us_ = us; }
   const std::string& queue() const { return context_.queue; }
   // Returns true from the claim of the lease until its release.
@@ -35,7 +38,7 @@ class QueueTask {
  private:
   enum class Next : std::uint8_t { again, end };
   Task<void> ownership_loop();
-  // Waits until the lease is acquired. Returns false if stopped first.
+  // Waits until this node has acquired the queue's lease. Returns false if the task is stopped first.
   Task<bool> acquire(Lease& lease);
   Task<bool> claim_after_delay(Lease& lease);
   Task<std::optional<LeasePollResult>> poll_lease(Lease& lease);
@@ -52,11 +55,12 @@ class QueueTask {
 
   QueueContext context_;
   GluePublisher glue_{context_};
-  ClaimOrder::Ticket node_ticket_;  // held from the start of a claim until release
+  // Counts this queue in the node's load, from the start of a claim of its lease until the release.
+  ClaimOrder::Ticket node_ticket_;
   std::optional<std::int64_t> handed_off_at_us_;
   std::int64_t keep_until_us_ = INT64_MAX;
   std::string last_holder_;
-  int failures_ = 0;  // consecutive failed polls and claims
+  int failures_ = 0;  // consecutive failures to read or claim the queue's lease
   bool missing_logged_ = false;
 };
 

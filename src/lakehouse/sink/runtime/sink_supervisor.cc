@@ -38,7 +38,7 @@ Logger scope_of(const Logger& log, const std::string& tenant) {
 
 }  // namespace
 
-// The objects that are recreated for each run.
+// A sink's clients and state, which are created anew each time that it starts or restarts.
 struct SinkSupervisor::Instance {
   Instance(const SupervisorParts& parts, const UnitOwner& owner, const UnitSettings& settings,
            StatusBoard& board, const Logger& log, std::unique_ptr<BrokerPort> port)
@@ -128,8 +128,8 @@ void SinkSupervisor::review_duty() {
   instance_->unit.stop();
 }
 
-// Waits until review_duty() or stop() is called. The status of an earlier run is cleared first, because it
-// would be out of date.
+// Waits while this node is not to run the tenant's sink, until review_duty() or stop() is called. The sink's
+// earlier status is cleared first, because it would be out of date.
 Task<void> SinkSupervisor::stand_by(Duty duty) {
   update_state([](UnitState& state) {
     state.phase = "standby";

@@ -27,13 +27,13 @@ struct SupervisorParts : SinkParts {
 
 struct UnitOwner {
   std::string tenant;
-  std::string source = "env";  // or `cp`
-  std::string workspace;       // empty unless the source is `cp`
+  std::string source = "env";  // where the sink is configured: `env`, or `cp` (control plane)
+  std::string workspace;       // the workspace that defined the sink in the control plane, if any
   Registration registration;
 };
 
-// Call run(), stop() and review_duty() on the executor; the other methods are thread-safe. Must outlive
-// run().
+// Runs one tenant's sink, and restarts it after an unexpected exit. Call run(), stop() and review_duty() on
+// the executor; the other methods are thread-safe. The object must outlive its run().
 class SinkSupervisor {
  public:
   // If `settings` is an error, the sink reports it and stays in phase `error`.
@@ -42,14 +42,15 @@ class SinkSupervisor {
   SinkSupervisor(const SinkSupervisor&) = delete;
   SinkSupervisor& operator=(const SinkSupervisor&) = delete;
 
-  // Returns after stop(), once all leases are released.
+  // Runs the tenant's sink, restarting it as needed. Returns after stop(), once the leases of all queues are
+  // released.
   Task<void> run();
   void stop();
-  // See SinkManager::review_duties().
+  // Starts or stops the sink if this node's role for the tenant (SinkParts::duty) has changed.
   void review_duty();
 
   const std::string& tenant() const { return owner_.tenant; }
-  // Null if the settings are invalid.
+  // Returns what readers need to access the tenant's lake, or null if the sink's settings are invalid.
   const std::shared_ptr<TenantLake>& lake() const { return lake_; }
   SinkStatus status() const;
   std::string status_json() const;
@@ -66,14 +67,15 @@ class SinkSupervisor {
   UnitOwner owner_;
   Logger log_;
   std::optional<UnitSettings> settings_;
-  std::shared_ptr<TenantSchemas> schemas_;  // shared with `lake_`
-  std::shared_ptr<TenantLake> lake_;        // shared with the requests that read it
+  std::shared_ptr<TenantSchemas> schemas_;  // the tenant's schemas, shared by the sink and the lake's readers
+  std::shared_ptr<TenantLake> lake_;  // access to the tenant's lake, shared with the requests that read it
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
-  bool off_duty_ = false;  // the instance is not running because the node's duty is not Duty::run
+  // The sink is stopped because this node is no voter for the tenant, or does not serve it.
+  bool off_duty_ = false;
   mutable Mutex mutex_;
-  UnitState state_ GUARDED_BY(mutex_);  // without the uptime
+  UnitState state_ GUARDED_BY(mutex_);  // the sink's status; status() fills in the uptime
   std::atomic<std::int64_t> running_since_us_ = 0;
 };
 

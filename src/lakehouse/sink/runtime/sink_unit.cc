@@ -18,7 +18,7 @@ constexpr std::int64_t kListEveryAtLeastUs = kSecondUs;
 constexpr int kListEveryIntervals = 10;
 constexpr std::uint32_t kUnknownLossesShownMax = 100;
 
-// Long enough for the last values of a deleted queue's metrics to be scraped.
+// How long the task of a deleted queue is kept, so that the last values of its metrics can be scraped.
 constexpr std::int64_t kDeletedQueueKeptUs = 120 * kSecondUs;
 
 std::int64_t queue_list_interval_us(const NodeSettings& node) {
@@ -69,7 +69,8 @@ Task<void> SinkUnit::run(Registration registration) {
   sink_.log.info("sink_stopped", {{"sink", sink_.unit.sink}});
 }
 
-// If `part` throws, stops the whole sink gracefully: queues drain and release their leases.
+// Awaits `part`, one of the sink's tasks. If it throws, stops the whole sink gracefully, so that its queues
+// release their leases.
 Task<void> SinkUnit::stop_on_exception(Task<void> part) {
   try {
     co_await std::move(part);
@@ -81,8 +82,8 @@ Task<void> SinkUnit::stop_on_exception(Task<void> part) {
 
 void SinkUnit::stop() {
   interrupt_.stop();
-  // While the first probe runs no other request is in flight, so all requests can be cancelled to end its
-  // retries.
+  // While the sink tests the bucket at startup no other request is in flight, so all requests can be
+  // cancelled to end the test's retries.
   if (probing_) sink_.store.store().cancel();
   monitor_.cancel_probe();
   sink_.store.store().cancel_keys({erasures_folder(sink_.unit.prefix, sink_.tenant)});
@@ -94,7 +95,7 @@ void SinkUnit::add_queue(const std::string& queue) {
   auto& task = queues_[queue];
   if (!task) {
     task = std::make_unique<QueueTask>(sink_, queue);
-    ++sink_.queues;  // until it is found not to exist
+    ++sink_.queues;  // a new queue counts as existing until its task finds that it does not
     tasks_.start(stop_on_exception(run_queue(queue)));
   }
   if (sink_.unit.all_queues)
@@ -111,16 +112,17 @@ Task<void> SinkUnit::run_queue(std::string queue) {
   sink_.shared.metrics.forget_queue(sink_.tenant, queue);
 }
 
-// Stores the KV rows that tell the broker which queues this sink mirrors, and the sink's first start. It runs
-// before the bucket is probed, so that they cover queues that are created or deleted while the bucket is
-// unreachable.
+// Stores the KV rows that tell the broker which queues this sink copies, and when the sink first started. It
+// runs before the bucket is tested, so that the rows cover queues that are created or deleted while the
+// bucket is unreachable.
 Task<void> SinkUnit::register_sink(const Registration& registration) {
   const UnitSettings& unit = sink_.unit;
   const std::int64_t started_at_us = co_await start_time(registration);
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
-  if (unit.is_directory()) keys.push_back("hold:" + unit.sink);  // read by the retention scanner
+  // This row makes retention wait for a sink that writes to a local directory.
+  if (unit.is_directory()) keys.push_back("hold:" + unit.sink);
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
 
@@ -136,9 +138,10 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   if (registration.on_attempted) registration.on_attempted();
 }
 
-// The first start is compared with the creation times of queues, which are log times. If it were later than
-// the real start, a new queue would seem old and its first records would be skipped. A write returns the
-// current log time; subtracting the time since the start gives a value that is early by at most its latency.
+// Returns the time to store as the sink's first start. That is compared with the creation times of queues,
+// which are log times. If it were later than the real start, a new queue would seem old and its first records
+// would be skipped. A KV write returns the current log time; subtracting the time since the start gives a
+// value that is early by at most the write's latency.
 Task<std::int64_t> SinkUnit::start_time(const Registration& registration) {
   constexpr std::int64_t kClockRowSeconds = 1;
   if (sink_.unit.start != StartFrom::new_queues || !registration.started_mono_us)
@@ -152,7 +155,8 @@ Task<std::int64_t> SinkUnit::start_time(const Registration& registration) {
 
 Task<std::optional<machine::KvOutcome>> SinkUnit::write_until_done(std::vector<machine::KvOp> batch,
                                                                    const Registration& registration) {
-  constexpr std::int64_t kRetryUs = 250'000;  // short, because no queue starts before this
+  // Short, because no queue is copied until the sink has registered itself in the KV store.
+  constexpr std::int64_t kRetryUs = 250'000;
   while (!interrupt_.stopping()) {
     auto written = co_await sink_.calls.kv(batch);
     if (written) co_return std::move(*written);
@@ -176,8 +180,8 @@ Task<bool> SinkUnit::probe_bucket() {
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
     bool reachable = page.ok();
-    // A 4xx status means wrong settings or permissions. After any other status a GET decides, because
-    // mirroring can do without LIST.
+    // Listing the bucket has failed. A 4xx status means wrong settings or permissions. After any other status
+    // a GET decides whether the bucket is reachable, because the sink can do without LIST.
     if (!reachable && page.error->status != 0 && page.error->status / 100 != 4) {
       const auto error = co_await sink_.store.probe(sink_.unit.prefix);
       reachable = !error;
@@ -226,7 +230,8 @@ Task<void> SinkUnit::watch_queues() {
   }
 }
 
-// Returns nullopt if a call fails or the sink stops.
+// Reads all KV rows that count the sink's lost or skipped records. Returns nullopt if a call fails or the
+// sink stops.
 Task<std::optional<std::vector<machine::KvFound>>> SinkUnit::read_loss_counts(Loss kind) {
   machine::KvOp list = kv_list(loss_count_prefix(sink_.unit.sink, kind));
   std::vector<machine::KvFound> rows;
@@ -252,14 +257,16 @@ Task<void> SinkUnit::load_loss_counts() {
   sink_.board.set_skipped_counts(std::move(counts));
 }
 
-// Finds the losses that earlier runs and other nodes have reported, and notices their acknowledgement.
+// Polls the KV rows in which any node has reported lost records, to show them in this node's status until an
+// operator acknowledges them.
 Task<void> SinkUnit::watch_losses() {
   machine::KvOp list = kv_list(unknown_loss_prefix(sink_.unit.sink));
   list.limit = kUnknownLossesShownMax;
   while (!interrupt_.stopping()) {
     const std::uint64_t written = sink_.unknown_losses_written;
     const auto response = co_await sink_.calls.kv_one(list);
-    // A listing is discarded if this node has stored an unknown loss meanwhile, because it may lack that one.
+    // The listed reports of possibly lost records are discarded if this node has stored another meanwhile,
+    // because the list may lack that one.
     if (response && written == sink_.unknown_losses_written) {
       UnknownLosses losses;
       for (const machine::KvFound& row : response->rows)

@@ -14,25 +14,31 @@
 
 namespace queen::sink {
 
-// The status text for a failed probe of the bucket.
+// Returns the message for the sink's status when the test of its access to the bucket has failed.
 std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error);
 
-// How a sink stores its first start and the queues that it mirrors.
+// What a starting sink needs in order to store, in the KV store, the time of its first start and the queues
+// that it copies.
 struct Registration {
-  std::int64_t enabled_at_us = 0;  // wall clock; stored as the first start if there is none
-  // Monotonic clock at `enabled_at_us`, if this process enabled the sink.
+  // Wall-clock time at which the sink was enabled. It is stored as the sink's first start, unless one is
+  // stored already.
+  std::int64_t enabled_at_us = 0;
+  // The monotonic time at which the sink was enabled, if this process enabled it.
   std::optional<std::int64_t> started_mono_us{};
-  std::function<void()> on_attempted{};  // optional; called after each failure and when all rows are stored
+  // Optional. Called after each failure to store the sink's KV rows, and when all of them are stored.
+  std::function<void()> on_attempted{};
 };
 
-// Used on a single executor. Must outlive run().
+// Runs one tenant's sink on this node, with a task for each queue. Used on a single executor. The object must
+// outlive its run().
 class SinkUnit {
  public:
   // `sink` and everything it refers to must outlive this object.
   explicit SinkUnit(SinkContext& sink);
-  // Returns after stop() or an exception in a subtask, once all leases and the presence row are released.
+  // Runs the sink. Returns after stop() or an exception in a subtask, once all leases are released and the KV
+  // row that announces this node is deleted.
   Task<void> run(Registration registration);
-  // Returns the reason for an unexpected exit, or an empty string.
+  // Returns the message of the exception that stopped the sink, or an empty string.
   const std::string& failure() const { return failure_; }
   void stop();
 
@@ -40,7 +46,7 @@ class SinkUnit {
   Task<void> stop_on_exception(Task<void> part);
   Task<void> register_sink(const Registration& registration);
   Task<std::int64_t> start_time(const Registration& registration);
-  // Returns nullopt if the sink stops first.
+  // Applies a batch of KV writes, retrying until it succeeds. Returns nullopt if the sink stops first.
   Task<std::optional<machine::KvOutcome>> write_until_done(std::vector<machine::KvOp> batch,
                                                            const Registration& registration);
   Task<bool> probe_bucket();
@@ -51,15 +57,15 @@ class SinkUnit {
   Task<void> rebalance_loop();
   void rebalance();
   Task<void> publish_assignment();
-  // Starts the task of a queue, unless it has one. In a sink that mirrors all queues, the task of a deleted
-  // queue ends some time after the last call.
+  // Starts the task that copies a queue, unless it has one. In a sink that copies all queues, the task of a
+  // deleted queue ends some time after the last such call for it.
   void add_queue(const std::string& queue);
   Task<void> run_queue(std::string queue);
 
   SinkContext& sink_;
   Interrupt interrupt_;
   std::string failure_;
-  bool probing_ = false;  // a bucket probe is in flight
+  bool probing_ = false;  // the request that tests the bucket at startup is in flight
   Presence presence_;
   BucketMonitor monitor_{sink_, presence_, interrupt_};
   TaskGroup tasks_;

@@ -22,8 +22,8 @@ Adoption::Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder
 
 Task<std::optional<RunStop>> Adoption::read_windows() {
   const std::int64_t until = context_.now_us() + kAdoptionSliceUs;
-  // A window whose manifest has been read is finished even if the time is up, so that the manifest, which may
-  // be large, is not kept in memory between two slices.
+  // A window whose manifest has been read is added to the Iceberg table even if the time limit has passed, so
+  // that the manifest, which may be large, is not kept in memory until the next call.
   while (
       (page_ && files_.window()) ||
       (!complete() && builder_.pending_files() < iceberg::kManifestFilesMax && context_.now_us() < until)) {
@@ -34,7 +34,8 @@ Task<std::optional<RunStop>> Adoption::read_windows() {
   co_return std::nullopt;
 }
 
-// A lifecycle rule may have removed objects, and one missing file would fail every scan of the table.
+// Returns whether all `objects` are in the bucket, before they are added to the Iceberg table. A lifecycle
+// rule may have removed some, and one missing file would fail every scan of the table.
 Task<tl::expected<bool, RunStop>> Adoption::has_objects(std::span<const ManifestObject> objects) {
   const auto missing = co_await find_missing_object(context_, lease_, objects, Interruptible::yes);
   if (!missing) co_return tl::unexpected(missing.error());
@@ -56,11 +57,13 @@ Task<std::optional<RunStop>> Adoption::read_page() {
   }
 
   if (files_.next_window() != 0) {
-    // The earlier windows are omitted too, because only the unreadable manifest could tell where theirs are.
+    // A window's manifest is unreadable. The earlier windows are left out of the table too, because only that
+    // manifest could tell under which key prefix their manifests are.
     builder_.count_omitted_windows(files_.skip_windows());
   } else if (key == pointer_.inventory && !*text) {
-    // The inventory is missing, as it is after a change to another bucket. The windows that it stood for are
-    // omitted even if their manifests exist, because their objects may have erased records.
+    // The stored list of live files is missing, as it is after a change to another bucket. The windows that
+    // it covered are left out of the table even if their manifests exist, because their objects may have
+    // erased records.
     builder_.count_omitted_windows(pointer_.maintained_k);
     files_ = LiveFiles(pointer_, pointer_.maintained_k);
   } else {

@@ -12,15 +12,16 @@
 
 namespace queen::sink {
 
-// Used on the sink's executor. `context` and `lease` outlive it.
+// Adds committed windows that a queue's Iceberg table lacks to one new snapshot. Used on the sink's executor.
+// `context` and `lease` must outlive it.
 class Adoption {
  public:
-  // Adopts the windows after `table_k`, up to that of `pointer`.
+  // Prepares to add the windows after number `table_k`, the table's last, up to the commit `pointer`.
   Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder builder, const Committed& pointer,
            std::uint64_t table_k);
 
-  // Adds more windows to builder(), for about two seconds, so that the queue keeps being mirrored in between.
-  // After a RunStop it can be called again.
+  // Adds more committed windows to the new Iceberg snapshot, for about two seconds, so that new records keep
+  // being copied between calls. After an error it can be called again.
   Task<std::optional<RunStop>> read_windows();
   bool complete() const { return files_.done() && !page_; }
   iceberg::SnapshotBuilder& builder() { return builder_; }
@@ -36,7 +37,7 @@ class Adoption {
   iceberg::SnapshotBuilder builder_;
   Committed pointer_;
   LiveFiles files_;
-  std::optional<FilePage> page_;  // read, and not yet added
+  std::optional<FilePage> page_;  // data files whose list has been read, and that are not yet in the snapshot
 };
 
 }  // namespace queen::sink

@@ -8,10 +8,11 @@
 namespace queen::sink {
 namespace {
 
-// Marks an entry as created by Queen, for the table at this location.
+// The Glue table parameter that marks an entry as created by Queen. Its value is the Iceberg table's
+// location.
 constexpr const char* kGlueOwnerParameter = "queen_table";
 
-// Empty if there is no string at `path`.
+// Returns the string at `path` in a JSON document, or an empty string if there is none.
 std::string glue_text(std::string_view json, const std::vector<std::string>& path) {
   return string_of(value_at_pointer(json, path).value_or(JsonValue())).value_or("");
 }
@@ -63,7 +64,8 @@ std::string GlueTable::encode_input(const Committed& pointer, const std::optiona
   std::string out;
   JsonWriter json(out);
   json.open('{').name("DatabaseName").text(database);
-  // Glue would otherwise archive the old entry at every commit, and use up the account's quota of versions.
+  // SkipArchive keeps Glue from archiving the old entry at every commit, which would use up the account's
+  // quota of versions.
   if (found) json.name("SkipArchive").boolean(true).name("VersionId").text(found->version);
   json.name("TableInput").open('{').name("Name").text(name).name("TableType").text("EXTERNAL_TABLE");
   json.name("Parameters").open('{').name("table_type").text("ICEBERG");
@@ -87,7 +89,7 @@ Result<GlueEntry> GlueTable::parse_entry(std::string_view json) const {
 Error glue_error(std::string_view action, const s3::HttpReply& reply) {
   constexpr std::size_t kCodeBytesMax = 64;
   std::string code = glue_text(reply.body, {"__type"});
-  code.erase(0, code.find('#') + 1);  // an optional namespace
+  code.erase(0, code.find('#') + 1);  // removes the namespace that may precede the name of Glue's error
   std::string what = fmt::format("{}: HTTP {}", action, reply.status);
   if (!code.empty() && code.size() <= kCodeBytesMax && is_alphanumeric_or(code, "")) what += ' ' + code;
   if (code == "EntityNotFoundException") return {Errc::not_found, what + "; check that the database exists"};

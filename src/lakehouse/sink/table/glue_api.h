@@ -11,32 +11,32 @@
 
 namespace queen::sink {
 
-// Returns at most 255 characters of a-z 0-9 _, as Iceberg's GlueCatalog requires. Two queues can get the same
-// name.
+// Returns the name of a queue's table in Glue: at most 255 characters of a-z 0-9 _, as Iceberg's GlueCatalog
+// requires. Two queues can get the same name.
 std::string glue_table_name(std::string_view queue);
 
-// What GetTable has found.
+// A table's entry in the AWS Glue catalog, as the request GetTable returns it.
 struct GlueEntry {
-  std::string metadata;  // location
+  std::string metadata;  // location of the Iceberg metadata file that the entry names
   std::string version;
-  bool ours = false;  // Queen created it for this table, and it still points there
+  bool ours = false;  // Queen created the Glue entry for this Iceberg table, and it still points there
 };
 
 struct GlueTable {
   std::string database, name;
-  std::string location;  // of the Iceberg table
+  std::string location;  // URL of the Iceberg table's folder in the bucket
 
-  // The body of GetTable and DeleteTable.
+  // Returns the JSON body of the Glue requests GetTable and DeleteTable.
   std::string encode_name() const;
-  // The body of UpdateTable, which Glue refuses if the entry has changed since it was `found`. If no entry
-  // was found, the body of CreateTable.
+  // Returns the JSON body of the Glue request UpdateTable, which Glue refuses if the entry has changed since
+  // it was read as `found`. If no entry was found, returns the body of CreateTable.
   std::string encode_input(const Committed& pointer, const std::optional<GlueEntry>& found) const;
-  // Parses the untrusted response of GetTable. Errors: corrupt.
+  // Parses the untrusted response to the Glue request GetTable. Errors: corrupt.
   Result<GlueEntry> parse_entry(std::string_view json) const;
 };
 
-// Describes a reply whose status is not 200, and quotes only its error code. Returns not_found if the table
-// or the database is missing, otherwise unavailable.
+// Converts a reply from Glue whose status is not 200 into an error, which quotes only Glue's error code.
+// Returns not_found if the table or the database is missing, otherwise unavailable.
 Error glue_error(std::string_view action, const s3::HttpReply& reply);
 
 }  // namespace queen::sink

@@ -61,8 +61,8 @@ Task<Status> GluePublisher::attempt() {
   }
 
   const bool ours = entry && entry->ours;
-  // `glue_k` tells the sweep which snapshots readers of Glue may still use. Without an entry of this table,
-  // they use none.
+  // `glue_k` is the oldest snapshot that readers who come through Glue may still use, so that garbage
+  // collection keeps its files. If Glue has no entry for this table, they hold back nothing.
   context_.glue_k = ours ? iceberg::snapshot_of(entry->metadata).value_or(0) : wanted_.first;
 
   const auto pointer = co_await read_pointer();
@@ -115,8 +115,8 @@ void GluePublisher::finish_attempt(const Status& result, std::int64_t began_us) 
   if (result) {
     failing_since_us_.reset();
     backoff_ = {};
-    // The entry is checked again after an interval, because anyone may change it. That of a deleted queue is
-    // not, so that the queue's task can end.
+    // The table's entry in Glue is checked again after an interval, because anyone may change it. That of a
+    // deleted queue is not, so that the queue's task can end.
     due_us_ = context_.absent ? INT64_MAX : now + sink.node.maintenance_interval_us;
     if (began_us < late_requests_end_us_) due_us_ = std::min(due_us_, late_requests_end_us_);
   } else {

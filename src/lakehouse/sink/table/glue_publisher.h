@@ -14,18 +14,20 @@
 
 namespace queen::sink {
 
-// Used on the sink's executor. Does nothing if the sink has no Glue database. Await stop() before destroying
-// it.
+// Keeps a queue's entry in AWS Glue pointing at its committed Iceberg metadata. Used on the sink's executor.
+// Does nothing if the sink has no Glue database. Await stop() before destroying it.
 class GluePublisher {
  public:
-  // `context` outlives it.
+  // `context` must outlive this object.
   explicit GluePublisher(QueueContext& context);
 
-  // The owner calls it after each step. Starts an attempt if one is due.
+  // Starts to update Glue in the background if the last commit, `pointer`, has changed or a check is due. The
+  // queue's owner calls it after each step of its work.
   void follow(const Committed& pointer);
-  // Returns whether an attempt is running, or attempts have been failing for less than GlueSettings::wait_us.
+  // Returns whether an update of Glue is running, or updates have been failing for less than
+  // GlueSettings::wait_us.
   bool busy() const;
-  // Gives a running attempt a second to end, and then cancels it.
+  // Gives a running update of Glue a second to end, and then cancels it.
   Task<void> stop();
 
  private:
@@ -37,10 +39,11 @@ class GluePublisher {
 
   QueueContext& context_;
   const GlueTable table_;
-  std::pair<std::uint64_t, std::string> wanted_;  // `k` and `table` of the last pointer given to follow()
-  bool changed_ = false;                          // since the last attempt began
+  // Window number and Iceberg metadata location of the last commit that Glue should show.
+  std::pair<std::uint64_t, std::string> wanted_;
+  bool changed_ = false;  // there has been a new commit since the last update of Glue began
   Backoff backoff_;
-  // Monotonic times.
+  // Monotonic times at which Glue is next checked, and by which delayed requests to it must have ended.
   std::int64_t due_us_ = 0, late_requests_end_us_ = 0;
   std::optional<std::int64_t> failing_since_us_;
   std::stop_source stop_;

@@ -39,7 +39,8 @@ const char* metadata_content_type(iceberg::FileKind kind) {
 Task<TableResult<Bytes>> TableStore::download(std::string location) {
   const auto key = iceberg::key_of(location, context_.sink.unit.bucket);
   if (!key) co_return table_damaged(location, "it is in another bucket");
-  // Locations come from the bucket, and must not lead to the table of another queue or tenant.
+  // The locations of Iceberg files are read from the bucket, so they are untrusted, and must not lead to the
+  // table of another queue or tenant.
   if (!is_table_file_key(context_.path, *key))
     co_return table_damaged(location, "it is not a file of this queue's table");
 
@@ -120,8 +121,9 @@ Task<TableResult<void>> TableStore::apply_changes(iceberg::SnapshotBuilder& buil
   co_return done;
 }
 
-// Reads only the manifests whose partitions overlap the files, newest first, until it has found them all. A
-// file that the table has omitted is not found.
+// Removes `files` from the Iceberg snapshot that is being built. Reads only the Iceberg manifests whose
+// partitions overlap the files, newest first, until it has found them all. A file that the table never had is
+// ignored.
 Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& builder,
                                                  std::vector<LiveFile> files) {
   std::set<std::string> locations, searched;
@@ -147,14 +149,15 @@ Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& build
     if (builder.pending_files() < 2 * iceberg::kManifestFilesMax) continue;
     const auto written = co_await write_manifests(builder);
     if (!written) co_return written;
-    index = builder.manifests().size();  // it may have merged manifests that were not searched yet
+    // Starts the search again, because writing may have merged Iceberg manifests that were not searched yet.
+    index = builder.manifests().size();
   }
   co_return TableResult<void>();
 }
 
 Task<TableResult<void>> TableStore::write_manifests(iceberg::SnapshotBuilder& builder) {
-  // Combining Iceberg manifests takes memory outside the budget, as building an object does, so it needs a
-  // slot.
+  // Combining Iceberg manifests takes memory outside the memory budget, as encoding a data object does, so it
+  // needs one of the node's upload slots too.
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
   while (builder.pending_files() > 0) {
     std::vector<Bytes> inputs;

@@ -13,42 +13,46 @@ namespace queen::sink {
 
 struct TableError {
   RunStop stop;
-  // A file of the table is missing or corrupt, as `stop.why` says. Trying again does not help, but the table
-  // can be rebuilt from the windows.
+  // A metadata file of the Iceberg table is missing or corrupt, as `stop.why` says. Trying again does not
+  // help, but the table can be rebuilt from the sink's own manifests.
   bool damaged = false;
 };
 template <class T>
 using TableResult = tl::expected<T, TableError>;
 
-// A table whose files are all in the bucket.
+// An Iceberg table whose metadata files have all been uploaded.
 struct StoredTable {
   iceberg::Table table;
-  std::string location;  // of its metadata file; empty for a new table
+  std::string location;  // location of the table's metadata file; empty for a new table
 };
 
-// Used on the sink's executor. Transient errors are retried.
+// Reads and writes the metadata files of a queue's Iceberg table. Used on the sink's executor. Transient
+// errors are retried.
 class TableStore {
  public:
-  // `context` and `lease` outlive the store.
+  // `context` and `lease` must outlive this object.
   TableStore(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
 
-  // Reads two files, whatever the table's age. `location` is untrusted.
-  enum class Listed : bool { current, oldest };  // the snapshot whose manifests the result has
+  // load() reads the Iceberg metadata file at the untrusted `location`, and one manifest list: that of the
+  // current or of the oldest snapshot, as `listed` says.
+  enum class Listed : bool { current, oldest };
   Task<TableResult<StoredTable>> load(std::string location, Listed listed = Listed::current);
-  // A manifest's data files, without their SHA-256.
+  // Returns the data files that an Iceberg manifest lists. Their SHA-256 is left empty, because Iceberg does
+  // not store it.
   Task<TableResult<std::vector<ManifestObject>>> objects_in(iceberg::ManifestFile manifest);
-  // Applies a maintenance window to `builder`: removes and adds the files that its `inventory` lists as
-  // changed.
+  // Removes from the snapshot in `builder`, and adds to it, the files that a round of maintenance has
+  // changed. `inventory` is the key of the object that lists them.
   Task<TableResult<void>> apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory);
-  // Uploads manifests until the builder has no pending file.
+  // Uploads Iceberg manifests until every data file that was added to `builder` is in one.
   Task<TableResult<void>> write_manifests(iceberg::SnapshotBuilder& builder);
-  // Uploads the rest of the snapshot, the metadata file last.
+  // Uploads what remains of a new Iceberg snapshot: manifests, the manifest list, and last the metadata file.
   Task<TableResult<StoredTable>> write_snapshot(iceberg::SnapshotBuilder& builder);
   // Uploads the table's metadata again below `location`, with copies of the current snapshot's manifests.
   // They are copied because another broker may have continued the table at the old location, and `queenctl
   // lake gc` would then delete them there.
   Task<TableResult<StoredTable>> write_moved(iceberg::Table table, std::string location);
-  // Makes one attempt to point the version hint at this metadata file. Returns whether it succeeded.
+  // Makes one attempt to point the table's version-hint.text at the Iceberg metadata file `location`. Returns
+  // whether it succeeded.
   Task<bool> write_hint(std::string location);
 
  private:

@@ -18,8 +18,8 @@ const char* snapshot_operation(Operation operation) {
   return operation == Operation::expire || operation == Operation::repair ? "delete" : "replace";
 }
 
-// The most snapshots that a table keeps. With very short windows, their age alone would make every commit
-// large, and the metadata too large for the catalog to read.
+// Returns the most snapshots that an Iceberg table keeps. With very frequent commits, a limit on age alone
+// would make every commit large, and the metadata too large for the catalog to read.
 std::size_t snapshots_max(const SinkContext& sink) {
   constexpr std::uint64_t kPerDay = 1000, kDownloadBytesEach = 16 << 10;
   const std::uint64_t wanted = kPerDay * static_cast<std::uint64_t>(std::max(sink.unit.snapshot_days, 1));
@@ -41,8 +41,9 @@ bool TableWriter::is_under_other_prefix() const {
   return !stored_->location.empty() && !stored_->location.starts_with(table_location() + "/metadata/");
 }
 
-// Every file of a table contains its UUID and is named by its hash. So a new table never reuses the key of an
-// old table's file, which a sweep may be about to delete.
+// Starts an empty Iceberg table with a new UUID. Every metadata file contains that UUID and is named by its
+// hash. So the new table never reuses the key of an old table's file, which garbage collection may be about
+// to delete.
 void TableWriter::start_new_table() {
   adoption_.reset();
   context_.row.missing_files.clear();
@@ -51,8 +52,8 @@ void TableWriter::start_new_table() {
       make_uuid_v7(context_.sink.executor.clock().wall_us(), context_.sink.random).str();
 }
 
-// Replaces a damaged table with an empty one, unless the bucket is behind. In an older copy of the lake the
-// table only seems damaged, and a new table would omit committed windows.
+// Replaces a damaged Iceberg table with an empty one, unless the bucket lacks the last committed window. In
+// such an older copy of the lake the table only seems damaged, and a new table would omit committed windows.
 Task<std::optional<RunStop>> TableWriter::discard_damaged(const Committed& pointer, const TableError& error) {
   auto stop = co_await check_bucket_not_behind(context_, lease_, pointer);
   if (stop) co_return stop;
@@ -71,9 +72,9 @@ void TableWriter::set_table(StoredTable stored) {
 
   stored_ = std::move(stored);
   hint_due_us_ = INT64_MIN;
-  // A late PUT of this owner, like one of its predecessor, can put back an older version hint. With
-  // maintenance the sweep would delete the metadata that this hint names, so publish() writes each hint a
-  // second time.
+  // A late PUT of this node, like one of the queue's previous owner, can put back an older version-hint.text.
+  // With maintenance on, the metadata that it names would be deleted, so publish() writes each hint a second
+  // time.
   if (context_.sink.unit.maintenance)
     earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
 }
@@ -88,10 +89,10 @@ iceberg::SnapshotBuilder TableWriter::begin_snapshot(std::uint64_t k, std::int64
                                    .inventory = std::move(inventory),
                                    .snapshot_age_us = snapshot_age_us(context_.sink),
                                    .snapshots_max = snapshots_max(context_.sink)};
-  // With maintenance, snapshots are kept by age alone. A minimum number would keep the removed files of a
-  // quiet queue for ever.
+  // With maintenance on, Iceberg snapshots are kept by age alone. A minimum number would keep the removed
+  // files of a quiet queue for ever.
   if (context_.sink.unit.maintenance) options.snapshots_min = 1;
-  // Earlier snapshots still have the erased records, so none is kept.
+  // After an erasure, earlier Iceberg snapshots still have the erased records, so none is kept.
   if (operation == Operation::erase) options.snapshots_min = options.snapshots_max = 1;
   return {stored_->table, std::move(options)};
 }
@@ -157,8 +158,8 @@ Task<TableResult<void>> TableWriter::move_to_prefix() {
   co_return TableResult<void>();
 }
 
-// Does one slice of adding the windows that the table lacks. Windows that are committed during an adoption
-// are left to another, shorter one.
+// Does about two seconds of adding the committed windows that the Iceberg table lacks. Windows that are
+// committed before this is complete are added afterwards, in another snapshot.
 Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   const std::uint64_t table_k = stored_->table.snapshot_id();
   if (table_k == pointer.k || pointer.dropped || context_.interrupt.any()) co_return TableResult<void>();
@@ -168,7 +169,8 @@ Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
                       table_k);
   }
 
-  // Waiting for a permit would hold up the mirroring of this queue.
+  // If too many other queues are adding old windows to their tables, this one tries again later. Waiting for
+  // the permit would hold up the copying of its new records.
   if (!context_.sink.adoptions.available()) {
     co_await context_.interrupt.pause(kAdoptionWaitUs);
     co_return TableResult<void>();
@@ -206,8 +208,8 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
     if (error.stop.state == QueueState::fenced || error.stop.continuable)
       co_return tl::unexpected(std::move(error.stop));
 
-    // No other stop ends the run, which may have a window to commit. That includes an interrupt, whose `why`
-    // is empty.
+    // Any other error leaves the table behind, but does not stop work on the queue, which may have records to
+    // commit. That includes a request to stop, whose `why` is empty.
     error_ = error.stop.why;
     if (!error_.empty()) context_.log.error("table_behind", {{"reason", error_}, {"retry_ms", 60000}});
     retry_at_us_ = context_.now_us() + kCatchUpRetryUs;
@@ -233,13 +235,13 @@ Task<void> TableWriter::publish() {
   }
   context_.row.table = status;
 
-  // No hint is written under an earlier prefix. If the data directory is from a backup, the table there may
-  // have newer snapshots than this one.
+  // version-hint.text is not written while the table is under an earlier key prefix. If the data directory is
+  // from a backup, the table there may have newer snapshots than this one.
   if (status.metadata.empty() || is_under_other_prefix() || context_.now_us() < hint_due_us_) co_return;
   context_.publish();
 
-  // A late PUT of the previous owner can put back an older hint. So the hint is written again once such
-  // requests have ended.
+  // A late PUT of the queue's previous owner can put back an older version-hint.text. So the file is written
+  // again once such requests have ended.
   const bool final = context_.now_us() >= earlier_requests_end_us_;
   const bool written = co_await store_.write_hint(status.metadata);
   context_.hinted_table = written ? status.metadata : "";

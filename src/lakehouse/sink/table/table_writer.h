@@ -31,26 +31,30 @@
 
 namespace queen::sink {
 
-// How long a snapshot is kept after the next one, in µs.
+// Returns how long an Iceberg snapshot is kept after the next one is added, in µs.
 std::int64_t snapshot_age_us(const SinkContext& sink);
 
-// Belongs to one run of a queue, on the sink's executor. append() and catch_up() return the location that the
-// pointer must hold next, which is empty while there is no table. The caller stores it before any other call,
-// or ends the run.
+// Writes a queue's Iceberg table while this node holds the queue's lease. Used on the sink's executor.
+// append() and catch_up() return the location of the table's new metadata file, which is empty while there is
+// no table. The caller must store it in the KV row of the queue's last commit before any other call, or stop
+// working on the queue.
 class TableWriter {
  public:
   TableWriter(QueueContext& context, Lease& lease)
       : context_(context), lease_(lease), store_(context, lease) {}
 
-  // Adds a snapshot for the uploaded window after that of `pointer`, unless the table is behind. A table
-  // cannot catch up across a maintenance window, so it is then replaced.
+  // Uploads an Iceberg snapshot for `window`, which follows the last commit, `pointer`. It adds none if the
+  // table still lacks earlier windows. If `window` is then a change by maintenance, the table is replaced by
+  // an empty one, because it cannot catch up across such a change.
   Task<tl::expected<std::string, RunStop>> append(const Committed& pointer, const Manifest& window);
-  // Moves the table to the current prefix, and does a bounded part of adopting the windows that it lacks. A
-  // permanent error does not end the run: it is shown in the status, and the work resumes later.
+  // Moves the Iceberg table to the current key prefix, and adds some of the committed windows that it lacks.
+  // A permanent error does not stop the copying of the queue: it is shown in the status, and the work resumes
+  // later.
   Task<tl::expected<std::string, RunStop>> catch_up(const Committed& pointer);
-  // Returns whether catch_up() has more to do now.
+  // Returns whether catch_up() has more committed windows to add to the Iceberg table now.
   bool adopting() const { return adoption_ && context_.now_us() >= retry_at_us_; }
-  // Updates the status and the version hint, if they do not show the committed table yet.
+  // Updates the queue's status and the table's version-hint.text, if they do not show the committed Iceberg
+  // snapshot yet.
   Task<void> publish();
 
  private:
@@ -68,10 +72,11 @@ class TableWriter {
   QueueContext& context_;
   Lease& lease_;
   TableStore store_;
-  std::optional<StoredTable> stored_;  // unset until it is loaded
+  std::optional<StoredTable> stored_;  // the current Iceberg table; unset until it is loaded
   std::optional<Adoption> adoption_;
-  std::string error_;  // of the last attempt to catch up
-  // Monotonic times.
+  std::string error_;  // why the last catch_up() failed to add windows to the table; empty if it did not
+  // Monotonic times at which a failed catch_up() is retried, at which version-hint.text is next written, and
+  // by which delayed PUTs of that file must have ended.
   std::int64_t retry_at_us_ = INT64_MIN;
   std::int64_t hint_due_us_ = INT64_MAX;
   std::int64_t earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;

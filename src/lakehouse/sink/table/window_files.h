@@ -8,11 +8,11 @@
 
 namespace queen::sink {
 
-// Adds the objects that have records, and the window's typed columns. A JSONL window, or one whose columns
-// contradict the table's, is counted as omitted instead.
+// Adds a window's non-empty data objects and its user-defined columns to an Iceberg snapshot. A JSONL window,
+// or one whose columns contradict the table's, is counted as omitted instead.
 void add_window(iceberg::SnapshotBuilder& builder, const Manifest& manifest, std::string_view bucket);
 
-// Does nothing for a JSONL object.
+// Adds a Parquet data file to an Iceberg snapshot. Does nothing for a JSONL object.
 void add_live_file(iceberg::SnapshotBuilder& builder, const LiveFile& file, std::string_view bucket);
 
 iceberg::Partitioning partitioning_for(Align align);
