@@ -47,9 +47,9 @@ void advance(LogState& state, const Entry& entry) {
 }
 
 // Collects the queues whose waiting pops must be woken after a log entry, now or later. For registered
-// groups, the store reports the changes to its indexes of poppable partitions. An unregistered group, which
-// pops partitions by name, has no such index, so the entry's changes are visited too, for its pops that wait
-// for a rate or concurrency limit.
+// groups, the store reports which queues have become poppable. It does not track unregistered groups, whose
+// pops name a partition, so the entry's own changes are examined too. That wakes such pops when they wait for
+// a rate or concurrency limit.
 class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}

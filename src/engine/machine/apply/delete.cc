@@ -12,7 +12,7 @@ using store::AnyTable, store::Owner;
 
 constexpr std::size_t kAll = AnyTable::kAll;
 
-// Erases up to `limit` rows of the partition from the tables of encoded rows for which `in` is true, and
+// Erases up to `limit` of the partition's rows from the ordered tables that the predicate `in` selects, and
 // returns their number. The partition's row in the table `garbage` stays, because it records the progress of
 // the deletion.
 std::size_t erase_rows_of(View& view, Pid pid, std::size_t limit, bool (*in)(const AnyTable&)) {

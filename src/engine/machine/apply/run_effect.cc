@@ -16,8 +16,8 @@ using namespace detail;
 
 using store::QueueCounters;
 
-// Returns the size that the names would have as parts of one key of the store. It is used to limit names that
-// are not stored in a key. Every node must apply the same limit.
+// Returns the size that the names would have if encoded as one key of the store. The limit on key size is
+// applied to this value even for names that are not stored in a key, so every node must compute it alike.
 std::size_t key_bytes(std::initializer_list<std::string_view> names) {
   std::size_t bytes = 0;
   for (const std::string_view name : names)

@@ -79,9 +79,10 @@ void request_read(const AckContext& context, const std::optional<ColdRead>& read
     context.out.cold_reads.push_back(*read);
 }
 
-// Asks the broker to read from disk the id hashes of leased messages that are no longer in memory. Messages
-// that are already acked matter only if their ack is repeated, so they are requested only below txns_start
-// (the oldest remembered id); cold_look_back() requests the later ones when needed.
+// Asks the broker to read from disk the id hashes of leased messages that are no longer in memory. Those of
+// already acked messages only serve to recognise a repeated ack, so they are left to cold_look_back(), which
+// reads them on demand. It does not look below txns_start (the oldest remembered id), so those below are
+// requested here.
 void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   if (has_own_hashes(cursor) || cursor.on_redriven()) return;
@@ -105,8 +106,9 @@ void request_copies(const AckContext& context, const AckTarget& target) {
     return !item.payload && makes_dead_letter(target, item);
   };
   if (std::ranges::none_of(target.items, lacks_copy)) return;
-  // A redriven message (a dead letter returned to its group) needs no read: its row already keeps the log
-  // record alive or holds a copy. The exception is one that release 0.1 redrove from the lake.
+  // Request no copy of a redriven message (a dead letter returned to its group): its row already keeps the
+  // log record alive or holds a copy. The exception is a message that is only in the lake and was redriven by
+  // release 0.1, which stored no copy.
   if (cursor.on_redriven() &&
       (!target.only_in_lake(from) ||
        has_redriven_copy(context.cycle.view, target.pid, target.group.name.view(), from)))
@@ -226,9 +228,9 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
                 .row = settlement.cursor,
                 .failed_delta = settlement.failed,
                 .queue_id = target.queue.hash};
-  // An ack also completes the messages that the cursor passes and that no item names, which deletes their
-  // earlier dead letters. But a nack whose message was not found, for example because it has just expired
-  // from the lake, may refer to any of those messages. In that case the dead letters stay.
+  // A message that the cursor passes and that no ack item names counts as completed, so its earlier dead
+  // letters are deleted. But if the message of a nack was not found (it may have just expired from the lake),
+  // any of the unnamed messages could be the failed one, so their dead letters stay.
   bool completes_others = true;
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
@@ -287,8 +289,8 @@ bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
-    // The transaction ids of redriven messages may be too old to be remembered. The matching lease id is then
-    // taken as proof that the item belongs to the batch.
+    // If the released batch begins below the oldest remembered transaction id, as redriven messages can, an
+    // item's id might not be found. The item then succeeds on its matching lease id alone.
     out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
   }

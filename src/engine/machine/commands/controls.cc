@@ -318,7 +318,8 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
   PurgeOutcome out{.from_pid = body.from_pid, .pid_end = first_step ? cycle.log.next_pid : body.pid_end};
   const auto found = find_controlled(cycle.view, command.tenant, body.queue, body.partition);
   if (!found && first_step) return found.error();
-  // The queue or partition was deleted, and perhaps recreated, between two steps of the purge.
+  // The queue or partition was deleted, and perhaps recreated, since the previous step. What the purge was
+  // meant for is gone, so report it as done.
   if (!found || found->pid >= Pid{out.pid_end}) return out;
 
   store::QueueRow options = *found->queue->row;

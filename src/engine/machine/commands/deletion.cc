@@ -207,8 +207,8 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
 
   DeleteChunk chunk;
   chunk.limit = static_cast<std::uint32_t>(cycle.bounds.deletion_rows);
-  // Each deleted partition has left at least a row or two, so the rows of more partitions would rarely fit in
-  // `chunk.limit`.
+  // Take at most half as many deleted partitions as this command may delete rows. Each has left a row or two
+  // at least, so the command would rarely get to any more.
   const std::size_t pids_max = chunk.limit / 2;
   store::kGarbage.each(cycle.view, {}, [&](const store::PidKey& key) {
     chunk.pids.push_back(key.pid);

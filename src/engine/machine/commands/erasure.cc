@@ -94,8 +94,9 @@ class EraseStep {
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
 
-    // The partition's messages are removed only when none of its other rows is left. The rows of all deleted
-    // partitions must be gone too, because one of them may have had the same name.
+    // Leave the messages to a later step while the partition has other rows: a remaining timer, for example,
+    // could still push erased data. Also wait until the rows of all deleted partitions are gone, because one
+    // of those may have had the same name.
     if (out_.cursor.next_timer || staged_left() || rows_left_ == 0) return out_;
     const GarbageOutcome garbage = plan(cycle_, command_, GarbageCommand{});
     if (garbage.more) return out_;
@@ -122,8 +123,9 @@ class EraseStep {
       if (!derived_kept_) before_ = run.through + 1;
     }
 
-    // If the broker was not yet recording which messages it makes from older data when the original erasure
-    // ran, any later message, and any dead letter of a timer, may come from erased data.
+    // The record of messages made from older data (such as fired timers) is complete only if it began before
+    // the original erasure. Otherwise, report any later message or dead letter of a timer as possibly made
+    // from erased data.
     if (notes_begin_at() < original) return;
     const auto pid = store::pid_of(cycle_.view, command_.tenant, body_.queue, body_.partition);
     derived_kept_ =
@@ -132,8 +134,9 @@ class EraseStep {
         (pid && store::kDlqByPos.count(cycle_.view, store::kDlqByPos.prefix(*pid, kTimerGroup), 1) > 0);
   }
 
-  // Returns the time since which the broker has recorded the messages that it makes from possibly erased data
-  // (see note_derived()): when a sink had started and had registered for the queue.
+  // Returns the time since which note_derived() has recorded the messages made from possibly erased data. It
+  // records them only once a sink has both started and registered for the queue, so this is the later of
+  // those two times.
   std::int64_t notes_begin_at() const {
     const auto created = [this](std::string_view key) {
       const auto row = sink_row(cycle_.view, command_.tenant, key);
@@ -153,9 +156,9 @@ class EraseStep {
   // by one, so the command's own cutoff applies, not the later one that extend_repetition() sets for
   // messages.
   bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
-  // Returns whether the erasure has yet to examine records of open Kafka transactions. They are left alone if
-  // `derived_kept_` is set: a transaction may then have records from before and after a restore, which cannot
-  // be told apart.
+  // Returns whether the erasure has yet to examine records of open Kafka transactions. It skips them if it
+  // already reports that erased data may remain (`derived_kept_`): a transaction may then mix records from
+  // before a restore with newer ones that must stay, and the two cannot be told apart.
   bool staged_left() const { return writes_row_2_ && !derived_kept_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
@@ -305,8 +308,9 @@ class EraseStep {
     store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
 
     for (StagedInsert& rewrite : rewrites) {
-      // Reset the count of records that the transaction has staged for the partition. Produce adds that count
-      // to the offsets that it returns, and those must remain lower bounds now that records are gone.
+      // Reset the count of records that the transaction has staged for the partition. Produce predicts a
+      // record's offset as the partition's end plus that count, and must never predict too high, as it would
+      // by counting erased records.
       store::SequenceKey key{command_.tenant, rewrite.key.producer_id, body_.queue,
                              partition_number(body_.partition).value_or(-1)};
       if (auto row = store::kSequences.get(cycle_.view, key); row && std::exchange(row->staged, 0) > 0)
@@ -320,7 +324,8 @@ class EraseStep {
   // `rewrites`. Returns the bytes to count towards Bounds::erase_scan_bytes.
   std::size_t rewrite_staged(store::StagedKey key, std::vector<StagedInsert>& rewrites) {
     const auto value = store::kStaged.find(cycle_.view, key);
-    // This row of the transaction holds committed offsets, not records, so its key also includes a group.
+    // Skip a row that holds committed offsets instead of records. Its key includes a consumer group, so the
+    // lookup without one has not found it.
     if (!value) return kCommandBytes;
     auto row = store::kStaged.row_of(*value);
     const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
@@ -486,7 +491,8 @@ class EraseStep {
   const store::Queue* const queue_;
   const bool writes_row_2_ = data_version(cycle_.view) >= kErasureRow2Version;
   std::optional<std::int64_t> before_ = body_.before;
-  // An erasure repeated after a restore may leave something made from erased data.
+  // Set if an erasure that is repeated after a restore has to keep messages that may have been made from
+  // erased data. The erasure's receipt reports this.
   bool derived_kept_ = false;
   std::optional<Pid> pid_;
   store::Partition partition_;
@@ -526,9 +532,9 @@ std::int64_t last_message_time(const View& view, std::string_view tenant, std::s
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run) {
   if (run.oldest >= cycle.node_started_at) return;
-  // After a restore, messages made from older data need recording only until the sink has repeated the
-  // erasures that its bucket lists. The sink creates this KV row before it reads the bucket, and rewrites it
-  // afterwards.
+  // Record nothing if no sink runs, or if the sink has already repeated the erasures that its bucket lists,
+  // since no repetition will then need the record. The sink creates this KV row before it repeats them and
+  // rewrites it afterwards, so a rewrite since this node's start means that it is done.
   const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
   if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
   if (data_version(cycle.view) < kErasureRow2Version || sinks_with_lake(cycle.view, tenant, queue).empty())

@@ -283,7 +283,7 @@ Nothing plan(Cycle& cycle, const Command&, const KvSweepCommand& sweep) {
 
   for (const Expired& one : expired) {
     const auto row = store::kKv.get(cycle.view, store::Encoded{one.key});
-    // The key was deleted or overwritten after this expiry was recorded.
+    // Skip the key if it was deleted or overwritten after this entry of the expiry index was written.
     if (!row || row->version != one.at.version) continue;
     store::KvKey name = store::kKv.fields_of(one.key);
     cycle.emit(KvDelete{std::move(name.tenant), std::move(name.ns), std::move(name.key)});

@@ -152,8 +152,8 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   for (const auto& [name, priority] : queues) {
-    // The reads from disk that a pop requests fail together, so a queue that is known to be unreadable must
-    // not add its reads to those of other queues.
+    // If one of a pop's reads from disk fails, all of them do. So once the pop has requested reads, stop
+    // before the queues that are known to be unreadable, which come last.
     if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
 
     PopTarget target{command.tenant, pop, name};

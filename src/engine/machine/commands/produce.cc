@@ -87,9 +87,9 @@ class SequenceCheck {
     cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
   }
 
-  // Call it for a batch that is refused for now and will be sent again. If the producer could continue at any
-  // sequence number, a later batch could overtake this one. So this emits a sequence row that accepts only
-  // this batch next.
+  // Call it for a Kafka batch that is refused for now and will be sent again. If any sequence number would be
+  // accepted from the producer, as after its sequence row has expired, its next batch could be stored before
+  // the retry. So this emits a sequence row that accepts only the refused batch next.
   void keep_place() && {
     const bool resumes = resumes_after_restore();
     if (!takes_any_sequence() && !resumes) return;
@@ -115,16 +115,17 @@ class SequenceCheck {
     return std::nullopt;
   }
 
-  // Returns whether the batch may have any sequence number. A producer goes on counting after its sequence
-  // row has expired or its topic was recreated. But a producer whose id is too recent for its row to have
-  // expired must start at 0, or its second batch could overtake a first one that failed.
+  // Returns whether the batch is accepted with any sequence number. That is so if the broker may have
+  // forgotten the producer's sequence, because its row has expired or the topic was recreated. A producer
+  // whose id is too recent for that must start at 0, or its second batch could overtake a first one that
+  // failed.
   bool takes_any_sequence() const {
     if (row_) return row_->topic_id != batch_.topic_id;
     return ProducerId{batch_.producer.id}.issued_by_us(cycle_.now) < cycle_.now - kSequenceExpiryUs;
   }
-  // Returns whether the batch may leave a gap in the sequence, because it is the first after a restore, which
-  // loses the batches since the backup. A transactional batch may not, because the commit would then store
-  // only a part of the transaction.
+  // Returns whether the batch is allowed to skip sequence numbers, because it is the producer's first after a
+  // restore, which loses the batches since the backup. A transactional batch must not skip any, because the
+  // commit would then store only a part of the transaction.
   bool resumes_after_restore() const {
     return !batch_.transactional &&
            may_have_lost_batches(cycle_, batch_.producer.id, row_ ? row_->written_at : 0);
@@ -228,8 +229,9 @@ class ProducePlanner {
     cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(begins_at)});
   }
 
-  // Returns whether to store the count and the times of the records that a transaction stages. Keyed topics
-  // do not, and builds before kKafkaStorageVersion cannot read such rows.
+  // Returns whether to store the count and the timestamps of the records that an open Kafka transaction
+  // holds. A topic with a partition per key uses neither, and builds before kKafkaStorageVersion cannot read
+  // rows that have them.
   bool tracks_staged(const ProduceBatch& batch) const {
     return !batch.keyed && data_version(cycle_.view) >= kKafkaStorageVersion;
   }
@@ -280,8 +282,8 @@ class ProducePlanner {
     if (!backlog || !backlog->full()) return {};
 
     const auto& staged = cycle_.view.backlog_counters(queue)->staged;
-    // Open transactions are identified by their producer id. The id of a batch outside a transaction has not
-    // been verified, so it must not select one.
+    // Look up the batch's open transaction by its producer id. A non-transactional batch uses -1, which
+    // matches none, because its id has not been verified and could be another client's.
     const std::int64_t transaction = batch.transactional ? batch.producer.id : -1;
     if (const auto own = staged.find(transaction); own != staged.end() && own->second >= backlog->max_size)
       return {

@@ -45,8 +45,9 @@ struct ProduceBatch {
   store::Producer producer = {};
   std::int32_t sequence = -1;  // the first record's sequence number, if the batch has a producer id
   bool transactional = false;
-  // The records. A topic with numbered partitions needs one PushBatch, and a topic with a partition per key
-  // one or more for each key. `batch_bytes_max` also limits their sum, and the whole transaction.
+  // The records: one PushBatch for a topic with numbered partitions, or at least one for each key if the
+  // topic has a partition per key. `push.batch_bytes_max` limits not only each PushBatch, but also their
+  // total size and that of their transaction.
   PushCommand push = {};
   // The timestamp that the broker has given the records (LogAppendTime), or -1.
   std::int64_t append_time_ms = -1;
@@ -124,8 +125,8 @@ struct ProducerCommand {
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   // Only `init` is refused when the node is full. A commit only moves records that Produce has already
-  // accepted, and must not fail for lack of space. Offsets must not wait for admission, or a rebalance could
-  // overtake them.
+  // accepted, and must not fail for lack of space. Adding offsets must not wait for admission control, or the
+  // consumer group could rebalance between their validation and their storage.
   bool grows() const { return step == Step::init; }
   // No memory limit refuses a commit or an abort: the transaction's records were charged to the tenant when
   // they were produced, and its end frees them.

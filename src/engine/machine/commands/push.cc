@@ -134,9 +134,9 @@ void copy_queued_items(const PushBatch& batch, const PushBatchOutcome& out, Appe
   append.payload = raw_payload(std::move(frames));
 }
 
-// The batches of a push share one buffer. An append that stores a whole batch keeps that buffer alive as long
-// as the entry, but the entry is charged only for the append's own bytes. So if most of the buffer belongs to
-// batches that were not stored whole, the appends are moved to a smaller buffer.
+// Avoids holding memory for pushed messages that were dropped, such as duplicates. The batches of a push
+// share one buffer, which the log entry keeps alive but is charged for only in the part that its appends use.
+// So if most of the buffer is unused, this copies the appends to a smaller one.
 void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std::span<Effect> emitted) {
   std::size_t shared = 0, dropped = 0;
   for (std::size_t i = 0; i < push.batches.size(); ++i) {

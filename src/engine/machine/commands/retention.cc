@@ -86,9 +86,9 @@ class RetentionPlanner {
     const RetentionLimits limits(*queue.row);
     if (!limits.any() || move.log_start > partition.last_offset) return false;
 
-    // Each append has its own timestamp, so equal timestamps on both sides of the new start mean that it cuts
-    // an append. A cut append stays charged in full, which overstates the bytes that stay, so only the limit
-    // on messages can justify such a move.
+    // Each append has a distinct timestamp, so equal timestamps on both sides of the new start mean that it
+    // falls inside an append. That append still counts in full, which overstates the bytes that stay. So in
+    // this case ignore retentionBytes, and check the move only against retentionMessages.
     const bool cuts = move.oldest_live_at == move.log_timestamp;
     const std::int64_t bytes =
         cuts ? 0 : partition.retained_bytes - static_cast<std::int64_t>(move.retained_bytes);
@@ -206,8 +206,8 @@ class EvictionPlanner {
     });
     if (rows_start == partition->rows_start) return finished;
 
-    // The flag tells pushes that a transaction id older than `before_` may now be missing from memory
-    // although it is inside the deduplication window.
+    // Raise kEvictedBeforeFlag to the cutoff time of this eviction. Pushes then know that older transaction
+    // ids may be missing from memory, and look for duplicates of them on disk.
     const bool is_first = !std::exchange(evicted_any_, true);
     if (is_first && before_ > evicted_before_us(cycle_.view))
       cycle_.emit(FlagSet{std::string(kEvictedBeforeFlag), store::encode_i64_row(before_)});

@@ -24,9 +24,10 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
   return pids;
 }
 
-// Estimates how many cursors a seek of a whole queue has yet to create. It assumes that every pid from
-// `pid_end` on is a partition of this queue. The estimate is therefore never too high, and a seek that only
-// moves existing cursors is never refused.
+// Estimates how many cursors a seek of a whole queue has yet to create, for the check that they fit in
+// memory. Partitions created since the seek began (ids from `pid_end` on) need none, and are all assumed to
+// be in this queue. So the estimate is never too high, and the check never refuses a seek that only moves
+// existing cursors.
 std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const SeekCommand& seek,
                              std::uint64_t pid_end) {
   const store::QueueId queue = cycle.view.find_queue(command.tenant, seek.queue)->id;
@@ -36,8 +37,8 @@ std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const S
   return cycle.view.counters(queue).partitions - static_cast<std::int64_t>(cursors + newer);
 }
 
-// Returns the cursor's `total_consumed` after a seek to `committed`. Retention of completed messages takes
-// that many messages before the cursor as acknowledged, but a seek acknowledges nothing. So a seek back
+// Returns the cursor's `total_consumed` after a seek to `committed`. Retention treats that many messages
+// before the cursor as acknowledged, and may delete them. A seek acknowledges nothing, so a seek back
 // subtracts the messages that will be read again, and a seek that skips retained messages resets the count.
 std::uint64_t consumed_after_seek(const store::CursorRow& cursor, std::int64_t committed,
                                   std::int64_t log_start) {

@@ -68,8 +68,9 @@ KafkaOutcome set_configs(const Cycle& cycle, const std::string& tenant, Topic& t
   if (body.mode == TopicCommand::Mode::replace) {
     topic.configs.clear();
   } else if (changes.contains(std::string(kCleanupConfig))) {
-    // A new cleanup.policy can suspend or resume retention. The queue's retention may have been set over
-    // HTTP, so its current values are stored as configs, unless the command has its own.
+    // A cleanup.policy without `delete` turns the queue's retention off. Store the current retention, which
+    // may have been set over HTTP, as topic configs, so that a later policy can turn it on again. Values in
+    // the command take precedence.
     for (const std::string_view name : {kRetentionConfig, kRetentionBytesConfig})
       changes.emplace(name, topic_config_value(topic, name));
   }
@@ -126,7 +127,8 @@ void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,
   store::QueueRow row = old != nullptr ? *old : implicit_queue(topic.name, topic.id, cycle.now);
   if (topic.retention_seconds > 0 && !row.retention_enabled) {
     row.retention_enabled = true;
-    // This option had no effect while retention was off, and must not start to remove messages now.
+    // Clear completedRetentionSeconds. It had no effect while retention was off, and turning retention on for
+    // Kafka's retention.ms must not make it start to remove messages.
     row.completed_retention_seconds = 0;
   }
   if (row.retention_enabled) row.retention_seconds = topic.retention_seconds;
@@ -206,8 +208,8 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   ColdRead cold_read;
   const auto removal = measure_removal(cycle, body.cold, pid, start, cold_read);
   const bool more = !removal || removal->end < start;
-  // Before kExactRemovalVersion, the follower that forwarded the command may be unable to decode an outcome
-  // that asks for another step or for a read from disk.
+  // Before kExactRemovalVersion, a follower that forwarded the command might not decode an outcome that asks
+  // for another step or for a read from disk. An unfinished deletion then fails with a timeout instead.
   const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;
   if (!removal && can_continue) return {.cold_reads = {cold_read}};
   if (removal) advance_start(cycle, pid, {.messages = *removal});

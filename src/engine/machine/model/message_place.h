@@ -14,15 +14,15 @@ enum class Place : std::uint8_t {
   // Retention has removed the message, but its record stays in the log as long as its transaction id is
   // remembered. A dead letter that is made now can still refer to the record.
   pinned_in_log,
-  // The message has left the log, and the queue has readBeyondRetention. Only the lake knows whether it has
-  // expired the message too, so a stored copy of the message must not be deleted.
+  // The message has left the log, but the queue has readBeyondRetention, so it may still be read from the
+  // lake. The planner cannot tell whether the lake has expired it, so a copy that a row holds may be the
+  // last, and must be kept.
   maybe_in_lake,
   gone,
 };
 
-// Returns where the message at `offset`, which must be in 0..last_offset, is stored. Whatever the result, an
-// existing dead letter or redriven message that has no copy of the payload keeps its record in the log. A
-// lease keeps its records too, but a new dead letter cannot rely on that.
+// Returns where the message at `offset`, which must be in 0..last_offset, is stored. The result ignores that
+// an existing dead letter, redriven message or lease can keep the message's record in the log for longer.
 inline Place place_of(const store::Queue& queue, const store::Partition& partition, std::int64_t offset) {
   if (offset >= partition.log_start) return Place::log;
   if (offset >= partition.txns_start) return Place::pinned_in_log;

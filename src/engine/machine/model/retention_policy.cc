@@ -16,8 +16,8 @@ using namespace detail;
 namespace {
 
 // Where retention waits for a sink, a message that the sink has committed is still kept until it has this
-// age, for late readers. The age is measured against the current time and not against the sink's last commit.
-// That commit advances only after a push, so a full disk, which refuses pushes, would never be freed.
+// age, for late readers. The age is measured from now. If it were measured from the sink's committed time,
+// which advances only after a push, a full disk that refuses pushes would never be freed.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;

@@ -67,7 +67,8 @@ constexpr auto kStoredConfigRules = [] {
             one_of(kTimestampTypeConfig, string, "CreateTime", "CreateTime|LogAppendTime")),
       {"min.cleanable.dirty.ratio", real, "0.5", 0, 1},
       {"min.compaction.lag.ms", int64, "0"},
-      // The Kafka listener compares min.insync.replicas with the size of a Raft majority.
+      // Every write is synced by a Raft majority, so the Kafka listener only refuses a min.insync.replicas
+      // above that number.
       {"min.insync.replicas", int32, "1", 1},
       no_effect(one_of("preallocate", boolean, "false", "false|true")),
       one_of(kPartitioningConfig, string, "number", "number|key"),

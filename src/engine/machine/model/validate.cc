@@ -105,7 +105,8 @@ struct WellFormedCheck {
     const bool leased = row.worker.has_value();
     return effect.pid.value != 0 && !effect.group.empty() && row.committed >= -1 &&
            leased == row.batch_end.has_value() && leased == row.lease_expires.has_value() &&
-           // `batch_end` equals `committed` if a stream query has taken a lease on no messages.
+           // A lease's last offset (`batch_end`) is normally above the committed offset. Equality is valid
+           // too, because a streams query can take a lease on no messages.
            (!leased || *row.batch_end >= row.committed);
   }
   bool operator()(const DlqInsert& effect) const {

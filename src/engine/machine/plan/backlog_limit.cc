@@ -27,9 +27,9 @@ std::optional<RequestError> BacklogLimit::check() const {
   for (const Before& before : queues_) {
     const std::int64_t added = view_.counters(before.queue).pushed - before.pushed;
     store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
-    // Registering a consumer group restarts the count of the queue's backlog, and pushes are refused until
-    // the count is done. A transaction that registers and pushes would be refused on every retry, so it is
-    // checked as if its push came first.
+    // Registering a consumer group starts a recount of the queue's backlog, during which pushes are refused.
+    // A transaction that both registers and pushes would thus be refused and undone on every retry. So ignore
+    // a recount that this command has started, and use the earlier backlog plus the pushed messages.
     if (after.counting) after.messages = std::max(after.messages, before.backlog + added);
     after.counting = before.counting;
     if (added == 0 || (!after.counting && after.messages <= std::max(after.max_size, before.backlog)))

@@ -66,8 +66,8 @@ store::Producer new_producer(Cycle& cycle) {
 
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at) {
   const std::int64_t restored_at = number_flag(cycle.view, kRestoredAtFlag);
-  // No batch was lost if the producer has written to the partition since the restore. Before
-  // kKafkaStorageVersion that time is not recorded, and no loss is assumed.
+  // A restore cannot have lost the producer's latest batches if it has written to the partition since then.
+  // Before kKafkaStorageVersion the time of that write is not recorded, so assume that nothing was lost.
   if (written_at >= restored_at || data_version(cycle.view) < kKafkaStorageVersion) return false;
 
   // The original broker, from which the backup was taken, may go on issuing producer ids until it is stopped.
@@ -133,8 +133,8 @@ ProducerOutcome Transactor::init(const store::Producer& client, std::int32_t tim
                                                              timeout_ms, ProducerCommand::kTimeoutMsMax)}};
 
   const bool resumes = client.id >= 0;
-  // A client that has the previous epoch has missed the response to its `init`, or its transaction has timed
-  // out. Either way the epoch has already been raised for it.
+  // A client with the previous epoch has missed the response to its InitProducerId, or its transaction has
+  // timed out. Both have already raised the epoch, so return the current one instead of fencing the client.
   if (row_ && resumes && row_->previous == client) return {{}, row_->producer};
   if (row_ && resumes && row_->producer != client)
     return {{KafkaCode::producer_fenced, "a newer producer has the same transactional id"}};
@@ -175,8 +175,9 @@ KafkaOutcome Transactor::stage(const std::string& group, std::span<store::Staged
   cycle_.reject(cycle_.budget->check_node(static_cast<std::int64_t>(totals.bytes)));
   if (rows.empty()) return {};
 
-  // The transaction may have begun before a restore. An erasure that is repeated after the restore would then
-  // remove all of its uncommitted records; recording these newer ones with note_derived() prevents that.
+  // If the transaction began before a restore, an erasure that is repeated afterwards would take all of its
+  // records for old data and remove them. Noting that it has newer records too makes the erasure leave the
+  // transaction alone, and report in its receipt that erased data may remain.
   for (const store::StagedRow& row : rows)
     for (const store::StagedAppend& append : row.appends)
       note_derived(

@@ -7,9 +7,9 @@
 namespace queen::machine::detail {
 namespace {
 
-// Records without a timestamp need no offset range in the index by time. A few consecutive ones are
-// nevertheless included in a range, with this assumed size per record. Otherwise two writers that alternate,
-// one with timestamps and one without, would add a row for each append.
+// The assumed size of a record without a Kafka timestamp. Such records normally form a gap between the offset
+// ranges of the index by time, but a gap that is small by this measure is merged into a range. Otherwise two
+// writers that alternate, one with timestamps and one without, would add a row for each append.
 constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
 
 std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
@@ -42,9 +42,9 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
                          append.payload_bytes};
   if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
 
-  // The append's offset range absorbs the previous range of the index until that has
-  // Bounds::time_range_bytes. A partition's first range is created only in a Kafka topic with numbered
-  // partitions.
+  // Each row of the index by time should cover about Bounds::time_range_bytes, so merge the append into the
+  // previous row while that is smaller. If the partition has no row yet, start its index only in a Kafka
+  // topic with numbered partitions.
   if (const auto last = last_range_below(cycle.view, append.pid, base)) {
     const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
     if (untimed > 0 && untimed < cycle.bounds.time_range_bytes)
@@ -84,9 +84,9 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   }
 }
 
-// The removed offsets keep one range in the index by time, with an unknown time. Offsets without a range are
-// taken for records without a timestamp, and readBeyondRetention may later make the removed records readable
-// again.
+// The index by time keeps one range, with an unknown time, for the removed offsets. readBeyondRetention may
+// later make those records readable again, and without a range a search by time would assume that they have
+// no Kafka timestamp.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
   const auto last = last_range_below(cycle.view, pid, end);
   if (!last) return;

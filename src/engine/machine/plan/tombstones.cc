@@ -91,8 +91,9 @@ void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal) {
     const std::int64_t since_us = start_us ? *start_us : registered_since_us(cycle.view, queue, sink);
     if (partition.created_at >= since_us) continue;
 
-    // Only the first removal of messages from the partition is recorded for the sink. A record from before
-    // `since_us` is replaced, because it concerns messages that a sink which starts at `latest` skips.
+    // The sink needs only the first offset that it has lost, so skip it if a KV row already records an
+    // earlier removal from the partition. A row from before the sink's starting time (`since_us`) is
+    // replaced, because the sink was not going to copy those messages.
     std::string key = early_removal_key(sink, queue.name, cycle.view.partition_name(pid));
     const auto earlier = sink_row(cycle.view, queue.tenant, key);
     if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;

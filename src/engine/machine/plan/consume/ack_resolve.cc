@@ -135,8 +135,9 @@ std::vector<bool> finished_before(const Cycle& cycle, const AckTarget& target,
 
   if (target.cursor.batch_start) for_each_leased_hash(cycle, target, *target.cursor.batch_start, to, check);
 
-  // Search the messages before the cursor for all ack items at once, because this blocks the apply thread.
-  // The search widens in steps, because a repeated ack nearly always repeats the latest one.
+  // Search the messages before the cursor in one scan for all ack items, because the search occupies the
+  // thread that also applies the log. It starts with the most recent messages and widens in steps, because a
+  // repeated ack nearly always repeats the latest one.
   const std::int64_t nearest = cycle.bounds.ack_look_back_messages;
   for (const std::int64_t depth : {nearest, 16 * nearest, kDuplicateAckMessages, kLookBackMessagesMax}) {
     if (wanted.empty()) break;

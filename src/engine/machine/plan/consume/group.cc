@@ -284,8 +284,8 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
     if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
         start.cold_read.since_us != since)
       continue;
-    // An earlier search on disk that found no message from `since` on is out of date if more appends have
-    // been evicted from memory after it.
+    // Ignore an earlier search on disk that found no message from `since` on, if more appends have been
+    // evicted from memory since then: it did not cover those, and one of them may match.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
     return std::clamp(start.offset, oldest, partition.last_offset + 1);
   }

@@ -251,8 +251,9 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
     return std::nullopt;
   }
 
-  // A lease of messages from the lake stores a hash for each, and the memory limit never refuses a pop on an
-  // existing cursor. So a tenant that has used up its memory gets one message at a time.
+  // A lease of messages from the lake stores a hash of each in the cursor, and the memory limit never refuses
+  // an update of a cursor. To bound that growth, a tenant that has used up its memory gets one such message
+  // at a time.
   const bool lacks_memory = candidate.starts_in_lake() && pop.cycle.budget->reserve_is_spent();
   const auto capacity = lacks_memory ? 1 : static_cast<std::int64_t>(pop.budget.messages);
   const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
@@ -342,8 +343,9 @@ void grant_claim(PopContext& pop, Candidate& candidate, std::int64_t last, const
 
 // Leases as many of the messages from `candidate.first` to `newest` as the limits of the pop allow.
 void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
-  // The group has reached its rate or concurrency limit. Only a pop that names its partition gets here then;
-  // any other stops at PopContext::full().
+  // If the group has reached its rate or concurrency limit, lease nothing and report the pop as throttled.
+  // This is only for a pop that names its partition; other pops check the limit before they visit a
+  // partition.
   if (pop.allowance.throttle) {
     pop.out.throttled = true;
     return;
@@ -353,8 +355,9 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const bool share = pop.target.pop.share;
   const std::int64_t head = conflating ? newest : candidate.first;
   const Redelivery redelivery = redelivery_of(pop, candidate, head);
-  // The message must be delivered alone. A Kafka share group's pop takes messages from many partitions, so it
-  // takes this one only if it has no other, and then stops.
+  // A message whose earlier deliveries have failed may have to be the only one in its response. A Kafka share
+  // group's pop combines many partitions, so it takes such a message only if it has leased nothing yet, and
+  // stops in either case.
   if (share && (redelivery.isolating || redelivery.at_limit)) {
     pop.budget.stopped_early = true;
     if (!pop.out.claims.empty()) return;
@@ -412,8 +415,8 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
 }
 
 // Returns the latest time until which the queue's window buffer, which waits for a pause in the pushes, can
-// hold back the next message. Timestamps stay in memory at least that long, unless the window was set after
-// their eviction, so a message without one is deliverable now.
+// hold back the next message. If that message's timestamp is no longer in memory, it returns now: timestamps
+// are evicted only after the window has passed, unless the window was configured later.
 std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   if (!head) return pop.cycle.now;
@@ -483,8 +486,9 @@ void try_claim(PopContext& pop, Pid pid) {
   const bool is_new_cursor = !candidate.cursor;
 
   const bool paused = pop.target.paused() || pop.target.options().pauses.stops(pid);
-  // A paused partition or group delivers nothing. A pop without a cursor still goes on for now, because if it
-  // names the partition it may have to record where its group starts.
+  // A paused partition or group delivers nothing. If the group has no cursor yet, the pause is checked
+  // further down instead, because a pop that names the partition may first have to store where the group
+  // starts.
   if (paused && candidate.cursor) return;
   if (candidate.cursor && must_wait(pop, *candidate.cursor)) return;
 

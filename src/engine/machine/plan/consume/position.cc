@@ -83,13 +83,14 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   if (!pid)
     pid = create_partition(cycle, command, position.queue, position.partition,
                            derived_uuid(command.request_id, "position partition", ordinal));
-  // The group could not be registered, which has rejected the command.
+  // If the group cannot be registered, ensure_group() has already rejected the whole command. Return true all
+  // the same, because false means that the queue is missing.
   if (!ensure_group(cycle, command, position, ordinal)) return true;
 
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
-  // Setting a cursor explicitly acknowledges every message before it, as a committed offset does in Kafka. An
-  // offset beyond the partition's end acknowledges nothing, because it skips messages that have not been
-  // pushed yet.
+  // Setting a cursor explicitly counts every message before it as acknowledged, which lets retention delete
+  // them. An offset beyond the partition's end counts none, because that would include messages that have not
+  // been pushed yet.
   const bool beyond_end = row.committed > cycle.view.partition(*pid).value().last_offset;
   row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;

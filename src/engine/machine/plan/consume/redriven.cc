@@ -71,8 +71,8 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
     lowest = offset;
     return false;
   });
-  // The cursor counts redriven messages, but none exists. That happens if an operator has skipped the log
-  // entry that added them.
+  // The cursor counts redriven messages, but none exists, which happens if an operator has skipped the log
+  // entry that added them. Reset the count, and go on with the partition's unread messages.
   if (!lowest) {
     row.redrive->waiting = 0;
     return turn_to_unread(row);
@@ -105,8 +105,9 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   redrive.head = next;
   redrive.batch_end = row.batch_end.value_or(-1);
 
-  // While redriven messages were handled, `committed` pointed among them. Restore the stored committed
-  // offset, which refers to the partition's unread messages; a lease covers none of those.
+  // While redriven messages (dead letters returned to the group) were handled, `committed` pointed among
+  // them. Restore it to the group's stored place in the partition. A lease on redriven messages covers
+  // nothing after that place, so its `batch_end` is set to the same offset.
   const store::CursorRow stored = store::cursor_of(cycle.view, set.pid, set.group).value();
   row.committed = stored.committed;
   row.total_consumed = stored.total_consumed;
@@ -140,8 +141,8 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
     return;
-  // A conflating lease delivers only its newest message, and that one now blocks the partition, so no
-  // delivered message was completed.
+  // Keep all dead letters if the lease delivered only the newest message (conflation) and that message has
+  // failed and blocks the partition. The cursor has then passed only messages that were never delivered.
   if (before.lease_conflated && set.row.held()) return;
 
   // Delete the dead letters only of messages that were delivered. The cursor may also pass messages that
