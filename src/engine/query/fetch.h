@@ -80,9 +80,9 @@ struct OffsetEntryResponse {
   // The offset and timestamp of the first message at or after since_us; empty if there is none.
   std::optional<std::uint64_t> offset;
   std::int64_t ts_us = 0;
-  // The partition's end offset and first offset. If older messages are read from the lake, `log_start` is the
-  // first offset there when the requested time precedes them all, and otherwise 0, because only a search from
-  // the beginning finds that offset.
+  // The partition's end offset and first offset. If the partition's oldest messages are in the lake, finding
+  // the first offset takes a search of the lake from its beginning. `log_start` is then reported as 0, unless
+  // the request was such a search.
   std::uint64_t high_watermark = 0, log_start = 0;
 };
 

@@ -38,7 +38,8 @@ struct GroupOnQueue {
   std::uint64_t partitions = 0, partitions_behind = 0, lag = 0;
   std::int64_t lag_us_max = 0;
   bool consumed = false;  // the group has consumed at least one message of the queue
-  // The limit that delays delivery to the group. If partitions differ, it is the highest value of Limit.
+  // The limit that delays delivery to the group. If its partitions wait for different limits, this is the
+  // first that applies of group_rate, concurrency, partition_rate and hold.
   std::optional<Limit> limit{};
 };
 struct PositionRequest {

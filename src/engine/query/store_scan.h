@@ -115,8 +115,8 @@ class PartitionScan {
 
 // Returns a store key just above all keys that start with `prefix`, which must end with an encoded name.
 inline Bytes after_name(Bytes prefix) {
-  // An encoded name ends with the bytes 00 00. A longer name has 00 FF or a non-zero byte in their place, so
-  // a key that ends with 00 01 lies between the two.
+  // In a key, a name is terminated by the bytes 00 00. A longer name continues there with 00 FF (an escaped
+  // zero) or a non-zero byte. So 00 01 sorts after all keys with this name, and before any with a longer one.
   prefix.back() = '\1';
   return prefix;
 }

@@ -45,9 +45,10 @@ void add_pins_of_dead_letters(const store::SharedStore& rows, const std::string&
   each_row(rows, store::kDlq, store::kDlq.prefix(tenant), visit);
 }
 
-// Adds to `pins` the tenant's redriven messages that retention has removed. Their keys name no tenant, so the
-// whole table is scanned. At a row of another tenant, or one whose offset is still retained, the scan seeks
-// past the other rows of that partition and group.
+// Adds to `pins` the tenant's redriven messages whose offsets retention has removed, since their records stay
+// on disk. Rows are keyed by partition, group and offset, so all tenants are scanned. After a row of another
+// tenant or with a retained offset, no later row of that partition and group can qualify, so those are
+// skipped.
 void add_pins_of_redriven(const store::SharedStore& rows, const std::string& tenant,
                           std::vector<PinnedOffsets>& pins) {
   for (std::optional<Bytes> next = Bytes(); next;) {
@@ -155,8 +156,9 @@ bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterH
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
                                  const PageRange& range) const {
   DeadLetterPage out;
-  // Select the newest `offset + limit` keys. Dead letters of one log entry have the same time, and are then
-  // ordered by offset, so that a client that replays a page from its end keeps the order of each partition.
+  // Select the keys of the newest `offset + limit` dead letters. Those with the same time of failure are
+  // ordered by partition and offset, so that a client that resends a page from last to first keeps each
+  // partition's order.
   std::set<std::tuple<std::int64_t, Pid, std::int64_t, Bytes>, std::greater<>> newest;
   const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
   each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {

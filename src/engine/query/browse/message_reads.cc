@@ -223,8 +223,8 @@ Task<RequestResult<void>> MessageReads::fill_page(const std::string& tenant, con
     std::vector<MessageView*> ascending;
     for (auto at = newest_first.rbegin(); at != newest_first.rend(); ++at) {
       page[*at] = view_of(*partition, queue->second, locations[*at], statuses);
-      // If the query filters by status, report that status, even if the message's status has changed since it
-      // was selected.
+      // A message's status may have changed since the query's filter selected it. Report the status that the
+      // filter asked for, so that the page does not contradict the query.
       if (query.status) page[*at].status = *query.status;
       if (page[*at].status == MessageStatus::processing)
         page[*at].lease_expires_at = statuses.leased_until(locations[*at].offset);
@@ -269,9 +269,9 @@ Task<RequestResult<SearchPage>> MessageReads::search(const SearchQuery& query, c
     return view;
   };
 
-  // Searches can keep a core busy for minutes, so they share one thread of reduced priority. An admin thread
-  // cannot be used for this: it holds the store's lock for longer, which at a low priority would delay
-  // writes, and a thread cannot raise its priority again.
+  // Searches can keep a core busy for minutes, so they share a dedicated thread of reduced priority. Lowering
+  // the priority of an admin thread instead cannot be undone, and its other requests would then hold the
+  // store's lock for longer and delay writes.
   co_await resume_on(searcher_.executor);
   run_in_background();
   Resume here;

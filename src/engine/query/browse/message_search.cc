@@ -150,8 +150,8 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
       return false;
     }
 
-    // The size limit of a read counts stored bytes, so it does not bound the work of decompressing or
-    // decoding payloads. After such work, the search's deadline is checked for each message.
+    // A read is limited in stored bytes, which does not bound the time spent decompressing or decoding
+    // payloads. So the search's deadline is also checked after each message that needed such work.
     const bool expanded = text->size() > message.payload.size();
     message.payload = *text;
     const bool decoded = add_if_match(message);
@@ -202,8 +202,8 @@ bool MessageSearch::matches_value(const JsonValue& found) const {
   return number && machine::Decimal::compare(*number, *number_) == 0;
 }
 
-// Once the search has worked for kTurnUs, suspends it for as long as the pacer of background work asks, so
-// that other searches get the thread.
+// Once the search has worked for kTurnUs, suspends it so that other searches get the thread. The pacer, which
+// limits the processor time of background work, decides for how long.
 Task<void> MessageSearch::pace() {
   constexpr std::int64_t kTurnUs = 250;
   const std::int64_t worked_us = clock_.mono_us() - turn_mono_us_;

@@ -66,8 +66,8 @@ Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std
   const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
   if (!older) co_return RequestResult<void>();
 
-  // The lake may have the message from before the sink's start time after all, if the sink was changed to
-  // start at `earliest` before its first commit.
+  // The log has a message that is older than the sink's recorded start time. Look for it in the lake before
+  // failing: the sink has copied it after all if its start was changed to `earliest` before its first commit.
   const auto in_lake = co_await reader_.load()->find(std::move(source), *older);
   if (!in_lake) co_return in_lake.error();
   if (in_lake->offset < older->end) co_return RequestResult<void>();
@@ -120,9 +120,9 @@ std::optional<PartitionHistory> History::of(const std::string& tenant, const std
   return pid ? of(*pid) : std::nullopt;
 }
 
-// Returns what is needed to read a partition from the lake, including the sink's commit pointer (the KV row
-// that says what it has committed). The pointer is read after `at` was, and retention removes only what the
-// sink has committed, so it covers every offset that `at` shows as removed from the log.
+// Returns what is needed to read a partition from the lake, including the KV row that names the sink's last
+// commit. Retention removes only what the sink has committed, and the row is read later than `at` was, so
+// that commit includes every offset that `at` shows as removed from the log.
 RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
   if (reader_ == nullptr)
     return RequestError{ErrorCode::lake_unavailable,
@@ -173,10 +173,9 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  // The lake has no message at or after the time up to which the sink has committed, so a search from there
-  // on is answered without the lake. A node that was restored from a backup depends on this: the lake files
-  // that the backup refers to may be gone, and the sink commits again only after it has reapplied the
-  // erasures made since the backup.
+  // The lake has no messages after the time up to which the sink has committed, so a search from that time on
+  // does not read the lake. After a restore from a backup, this avoids reading lake files that may no longer
+  // exist, until the sink has reapplied the erasures made since the backup and commits again.
   const auto committed_us = [&] {
     const auto view = store_.read();
     return machine::mirrored_before_us(view, partition.tenant, partition.queue, partition.sink,

@@ -21,7 +21,8 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
   const std::int64_t to = std::min(run.last, row->log_start - 1);
   if (from > to || run.times.to < std::max(since, row->created_at)) return std::nullopt;
 
-  // A group that subscribed after the partition was created must first find the offset at which it starts.
+  // A group that reads only the messages since some time, and has no cursor in this older partition yet,
+  // first needs a lookup of the offset at that time.
   const std::uint64_t queue = view.queue(row->queue)->hash;
   if (since > row->created_at)
     return machine::ColdRead{.kind = Kind::start,
@@ -38,9 +39,9 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
                            .bytes_max = LakeRange().bytes_max};
 }
 
-// Goes round the partitions that have records in the row groups loaded from the lake, each at most once, and
-// returns reads for up to one pop's worth of messages. A partition is dropped from the round once the group
-// has read its loaded records.
+// Visits, round-robin and at most once each, the partitions that have records in the row groups loaded from
+// the lake. Returns reads for up to one pop's worth of messages. A partition leaves the rotation once the
+// consumer group has read all its loaded records.
 std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::GroupId id,
                                                        const machine::PopOutcome& asked) {
   const MutexLock lock(mutex_);
@@ -90,8 +91,9 @@ Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead loo
 
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
-  // The partitions that are left over from the previously loaded row groups could not be popped yet. Keep a
-  // bounded number of them.
+  // The partitions still in `unread` have records in the previously loaded row groups, but could not be
+  // popped, for example because they were leased. Keep track of a bounded number of them; the others are read
+  // when a pop asks for them.
   replay.unread.resize(std::min(replay.unread.size(), bounds_.kept_runs.get()));
   std::map<Pid, Run> earlier = std::exchange(replay.runs, {});
   for (const Pid pid : replay.unread) replay.runs.insert(earlier.extract(pid));
@@ -139,8 +141,8 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   if (!from) co_return;
 
   auto scanned = co_await history_.scan(any, *from);
-  // A failure to load row groups is treated as loading none. The pop then reads the lake itself, and reports
-  // the error.
+  // If the row groups cannot be loaded, continue as if there were none. The error is not lost: the pop then
+  // reads the lake directly, and fails if that read fails too.
   const LakeStep step = std::move(scanned).value_or(LakeStep());
   const auto behind = locked([&] {
     mutex_.assume_held();
@@ -189,8 +191,9 @@ void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) 
   LakeRange& range = partition.range;
   if (found == replay->runs.end()) return;
 
-  // If the partition's loaded records (`run`) begin before the time from which its lake records are valid,
-  // they may include records of an earlier partition with the same name, so their offsets cannot be trusted.
+  // Leave the range unchanged if the partition's loaded records (`run`) begin outside the range's span of
+  // time. They may then include records of a deleted partition with the same name, whose offsets are
+  // unrelated.
   const Run& run = found->second;
   const bool starts_in_run =
       std::cmp_greater_equal(range.from, run.first) && std::cmp_less_equal(range.from, run.last);

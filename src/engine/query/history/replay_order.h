@@ -38,9 +38,9 @@ class ReplayOrder {
   ReplayOrder(const store::SharedStore& store, const History& history, const Bounds& bounds)
       : store_(store), history_(history), bounds_(bounds) {}
 
-  // Returns reads of the lake that follow the order of its files, to be made in place of those that the pop
-  // asked for (`asked.cold_reads`). Returns none if the pop's own reads should be made. `first` is the
-  // partition of the first of those.
+  // Returns reads that follow the order of the lake's files, to replace the reads that a pop has asked for
+  // (`asked.cold_reads`). An empty result means that the pop's own reads should be made. `first` is the
+  // partition of the pop's first read.
   Task<std::vector<machine::ColdRead>> choose(const std::string& group, const machine::PopOutcome& asked,
                                               const PartitionHistory& first);
   // If `partition.range` starts in the row groups that are loaded for the group's replay, shortens the range
@@ -74,8 +74,9 @@ class ReplayOrder {
                                             const machine::PopOutcome& asked);
   Task<std::optional<LakePosition>> position_of(machine::ColdRead lookup);
   Task<void> advance(Replay& replay, store::GroupId id, const PartitionHistory& any, machine::ColdRead start);
-  // Makes `step`, the contents of newly loaded row groups, current for the replay. If the consumer group has
-  // yet to read earlier messages in most of those partitions, returns the read that one such partition needs.
+  // Records in `replay` what the newly loaded row groups (`step`) contain. If in most of their partitions the
+  // consumer group still has earlier messages to read, returns the read of one such partition, from which the
+  // caller restarts the replay.
   std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step)
       REQUIRES(mutex_);
 

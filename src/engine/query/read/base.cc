@@ -81,10 +81,10 @@ std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::o
   return at;
 }
 
-// Refreshes `at`, the copy of a partition's offsets, from the store, and returns whether the compacted
-// records or the log's start have changed. `at` keeps its old end offset, so that the read returns no later
-// messages. It takes the new end only if compaction has reached the old one, because later records may then
-// have superseded all that the read could return.
+// Refreshes `at`, a read's copy of a partition's offsets, and returns whether the compacted records or the
+// log's start have changed. The old end offset is kept, so that the read returns no messages pushed since it
+// began. Only if compaction has reached that offset is the new end taken, because newer records of the same
+// keys may have replaced all those below it.
 bool Reader::renew(std::optional<Offsets>& at) const {
   const Offsets old = *at;
   const auto view = store_.read();

@@ -49,8 +49,8 @@ Bytes BlockWriter::take() {
   frame.payload = payload;
   qlog::append_frame(out, frame);
 
-  // The first block's header bytes are counted in the size of the first compacted record, because the log
-  // cleaner counts them that way when it applies retentionBytes.
+  // Count the first block's header as part of the first compacted record. The log cleaner does the same when
+  // it enforces the queue's size limit, retentionBytes, and the two sizes must agree.
   if (chain_.bytes == 0) chain_.first_bytes += std::ssize(out) - records_bytes;
   chain_.bytes += std::ssize(out);
   return out;
@@ -94,8 +94,9 @@ Result<Block> read_block(qlog::QueueLogs& logs, LogId log, const store::BlockCha
 
   auto block = decode_block(batch->messages.front().frame.payload);
   if (!block) return block;
-  // Compacted offsets have gaps, so a lost block would go unnoticed without this check: if the previous block
-  // reaches `offset`, the log should have returned that block.
+  // Detect a lost block, which would otherwise look like a gap left by compaction. Each block stores the last
+  // offset of the block before it. If that is at or above `offset`, the earlier block was the one wanted, and
+  // it is missing from the log.
   if (block->previous >= offset || std::cmp_not_equal(block->survivors.back().offset, last)) return missing();
   block->buffers = std::move(batch->buffers);
   return block;

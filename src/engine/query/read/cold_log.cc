@@ -120,8 +120,8 @@ Status ColdLog::read_appends(const ColdRead& lookup, std::int64_t& messages_left
     if (index_ended || static_cast<std::int64_t>(locations->back().base_offset) > lookup.to) break;
   }
 
-  // Record the range as looked up even where the log lacks offsets. Otherwise the command would ask for those
-  // offsets again forever.
+  // Record the whole range as looked up, even offsets that the log lacks. The command that needs the lookup
+  // is retried until its range is recorded, and would otherwise ask for the missing offsets forever.
   const std::int64_t covered_to =
       reaches_bytes_max(lookup, bytes) ? std::min(lookup.to, next - 1) : lookup.to;
   facts.covered.push_back({.pid = lookup.pid, .from = lookup.from, .to = covered_to});

@@ -48,7 +48,8 @@ void take_from_lake(RequestResult<LakeMessages> found, const FetchEntry& entry, 
     result.error = found.error().code == ErrorCode::lake_range_lost ? "LAKE_RANGE_LOST" : "LAKE_UNAVAILABLE";
     result.detail = found.error().error;
   } else if (found->start > entry.offset) {
-    result.first_readable = found->start;  // the offset has expired from the lake too, so the error stays
+    // The requested offset has expired from the lake too, so the result keeps its error OFFSET_OUT_OF_RANGE.
+    result.first_readable = found->start;
   } else {
     result.error.clear();
     result.messages = std::move(found->read);
@@ -153,7 +154,9 @@ void Reader::continue_in_log(const std::string& tenant, FetchEntry entry, FetchE
   if (messages.empty() || messages.back().offset + 1 < result.log_start) return;
 
   entry.offset = messages.back().offset + 1;
-  entry.stored_batches = false;  // an undecoded Kafka batch could repeat messages that the lake has returned
+  // Have Kafka batches decoded. An undecoded batch may begin before `entry.offset`, and so repeat messages
+  // that were already read from the lake.
+  entry.stored_batches = false;
   entry.bytes_max = std::min(left, bytes_left(entry.bytes_max, result.payload_bytes()));
   if (entry.bytes_max == 0) return;
 
@@ -247,8 +250,8 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
   const auto found = earlier_in_base(at, entry.since_us, *in_log);
   if (!found) co_return log_error(found.error());
 
-  // Only a search from before the partition's oldest message in the lake finds the partition's first offset.
-  // Other searches report 0, the lowest offset that the lake might have.
+  // If the partition's oldest messages are in the lake, its first offset is known only when this search began
+  // at or before the earliest time there. Otherwise report 0 as a lower bound.
   if (history)
     out.log_start =
         entry.since_us <= history->range.times.from ? std::min(found->offset, history->range.end) : 0;

@@ -102,8 +102,8 @@ class Reader::NewestScan {
     return query_.filter ? query_.filter(pid, offsets) : OffsetRanges{offsets};
   }
 
-  // Records the partition in `latest_` if it has messages in the lake, and they may be newer than those of
-  // the other partitions of its queue.
+  // Finds for each queue, in `latest_`, the partition whose messages in the lake may be the newest. That is
+  // the one whose log starts at the latest time, since the lake has the messages before that.
   void note_history(const store::View& view, Pid pid, const store::Partition& row) {
     if (store::first_readable(view, row) == row.log_start) return;
     auto& latest = latest_[row.queue.value];
@@ -125,8 +125,8 @@ class Reader::NewestScan {
         take(view, *pid, *view->partition(*pid));
     }
 
-    // take() only collects partitions, because it runs under the store's lock. Each batch of them is searched
-    // after the lock is released, because a search may read the disk.
+    // Collect each batch of partitions under the store's lock, and search them after releasing it, because a
+    // search may read the disk.
     const std::uint64_t queue_id = qlog::Layout::queue_id(query_.tenant, queue).value;
     PartitionScan partitions(reader_.store_, query_.tenant, queue);
     for (bool more = true; more; found.clear()) {
@@ -170,8 +170,8 @@ class Reader::NewestScan {
     return {};
   }
 
-  // Says why the log has no append at `offset`. Returns true if the partition still retains the offset, so
-  // that its record is lost, and false if the message has been removed since the partition was read.
+  // Call it when the log has no append at `offset`. Returns true if the partition still retains that offset,
+  // which means that its record is lost, and false if the message has been removed meanwhile.
   bool is_damaged(Pid pid, std::int64_t offset) {
     const auto view = reader_.store_.read();
     const auto row = view->partition(pid);

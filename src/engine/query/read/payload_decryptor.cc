@@ -28,7 +28,8 @@ RequestResult<Bytes> PayloadDecryptor::decrypt(std::string_view tenant, BytesVie
 }
 
 void PayloadDecryptor::decrypt(std::string_view tenant, Messages& messages) const {
-  // All plaintexts share one buffer, because callers search `messages.buffers` for the owner of each payload.
+  // All plaintexts go into one buffer. Callers search the list `messages.buffers` for the buffer that holds
+  // each payload, which would be slow with one buffer per message.
   Bytes texts;
   std::vector<std::size_t> sizes;
   for (auto at = messages.messages.begin(); at != messages.messages.end(); ++at) {

@@ -93,8 +93,8 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& 
   if (!at || from < at->log_start) return std::optional<qlog::ReadBatch>();
   auto batch = logs_.read(log_of(at->pid, at->queue_id), at->pid, from, limits);
 
-  // Records that retention has removed since the partition's offsets were copied look like a gap or like
-  // damage. Only the partition's current start offset tells removal from damage.
+  // A failed read or a gap in the offsets may be damage, or retention may have removed the records since the
+  // read began. To tell which, compare with the partition's current start offset.
   const bool consecutive =
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
@@ -158,8 +158,9 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
   if (batch && *batch && !(*batch)->messages.empty())
     co_return visit_batch(tenant, range.from, **batch, visit);
 
-  // Nothing was read. Unless retention has removed the offset, its record is damaged or missing, and the scan
-  // continues after that record.
+  // The log returned no message. If retention has removed the offset (`left_log`), the lake is tried below.
+  // Otherwise its record is damaged or missing: count its offsets as unreadable, and let the next scan start
+  // after them.
   const bool left_log = batch && !*batch;
   if (!left_log) {
     const auto damaged = logs_.locate(log_of(pid, at->queue_id), pid, range.from, 1);
@@ -261,7 +262,8 @@ Result<std::optional<Uuid>> Reader::id_of(Pid pid, std::uint64_t queue_id, std::
   const qlog::ReadLimits one{.end_offset = offset + 1, .messages_max = 1, .payload_bytes_max = UINT64_MAX};
   const auto batch = logs_.read(log_of(pid, queue_id), pid, offset, one);
   if (batch && !batch->messages.empty()) return std::optional(batch->messages.front().frame.message_id);
-  // A read error below the partition's start is not damage: reclamation may be deleting the expired record.
+  // Report a read error only if the offset is still retained. Otherwise the file of the expired record may
+  // just have been deleted, and the message counts as removed.
   if (!batch && retains(pid, static_cast<std::int64_t>(offset))) return batch.error();
   return std::optional<Uuid>();
 }

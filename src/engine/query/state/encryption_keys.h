@@ -23,8 +23,8 @@ RequestError key_missing_error(std::string_view key_id);
 
 enum class KeyState : std::uint8_t {
   in_use,
-  // Nodes need not hold the encryption key, and a payload that still needs it is not delivered. Such a key
-  // has no record in the store.
+  // The encryption key is no longer in use, so nodes need not have it. A node without it does not deliver
+  // payloads that were encrypted with it. The store keeps no record of a retired key.
   retired,
   lost,  // a payload that needs this encryption key is delivered as a JSON string of its ciphertext
 };

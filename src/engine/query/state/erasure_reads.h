@@ -36,18 +36,18 @@ class ErasureReads {
   std::vector<std::string> queues(store::ErasureStage stage, std::string_view tenant) const;
   // Returns whether a sink with another name than `sink` may have written a lake of the queue.
   bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
-  // Erasing a partition erases the data of one key, the partition's name. Older rows of the queue's lake may
-  // have that key and be in another partition: the lake outlives a queue, and an earlier queue of the same
-  // name may have been a Kafka topic with numbered partitions. Returns the time, in µs, before which such
-  // rows may exist, or nullopt if `partition` is a partition number of the present topic, and so is not a
-  // key.
+  // Returns the time, in µs, before which the queue's lake may have rows whose Kafka key is `partition`, but
+  // which are in other partitions. Erasing a partition must remove those too. They exist if the lake has
+  // outlived a Kafka topic of the same name. Returns nullopt if `partition` is a partition number of the
+  // present topic, and so is not a key.
   std::optional<std::int64_t> keys_elsewhere_before(std::string_view tenant, std::string_view queue,
                                                     std::string_view partition) const;
   // Returns whether the queue may hold erased data, because the state was restored from a backup and the sink
   // has yet to reapply the later erasures.
   bool may_lack_erasures(std::string_view tenant, std::string_view queue) const;
-  // Returns whether the broker has made messages in the queue from stored data that may have been erased,
-  // such as timers, since the sink last reapplied the erasures (machine::DerivedMessages).
+  // Returns whether the broker itself has produced messages in the queue, for example by firing timers, since
+  // the sink last reapplied the erasures after a restore. Such messages may contain erased data
+  // (machine::DerivedMessages).
   bool has_derived_messages(std::string_view tenant, std::string_view queue) const;
   // Returns the log index that is stored in the replicated value `flag`, or 0 if it is not set. `flag` is
   // machine::kErasedThroughFlag or a purged_through_flag().

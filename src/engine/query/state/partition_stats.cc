@@ -124,9 +124,9 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
-// Finds the committed offset of the slowest group. A group that has not read the partition yet (an implied
-// cursor) can lower the result, because it has yet to read the messages. It cannot raise the result, because
-// it has completed nothing.
+// Returns the committed offset of the slowest named group or, if none has a stored cursor, of the default
+// group. A group that has not read the partition yet has only an estimated (implied) cursor. That may lower
+// the result but never raises it, because such a group has consumed nothing.
 std::int64_t consumed_to(const CursorStates& cursors) {
   std::optional<std::int64_t> named;
   std::int64_t queue_mode = -1, implied = INT64_MAX;
@@ -167,8 +167,9 @@ Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition,
                .failures = cursor.batch_retry_count,
                .expired_leases = 0,
                .last_error = {}};
-  // The error is shown on the message that failed, and also on the first unsettled message of the batch,
-  // which is delivered again because of that failure. An expired lease is shown on all its messages.
+  // Report the last error for the message that failed, and for the batch's first unacknowledged message,
+  // which is redelivered because of that failure. If the error is an expired lease, report it for every
+  // message of the batch.
   if (failure && !failure->error.empty() && failure->offset >= first &&
       (failure->lease_expired || offset == first || offset == failure->offset))
     out.last_error = std::move(failure->error);

@@ -9,10 +9,10 @@
 namespace queen::query {
 namespace {
 
-// Returns whether consumers take messages as fast as the rate allows. Such consumers keep the token bucket
-// less than half full, whereas slower ones leave it nearly full. A bucket of one token is full whenever a
-// delivery is due, so it also counts as in full use for a quarter of an interval after that, in which the
-// next pop can arrive.
+// Returns whether consumers take messages as fast as the rate limit allows, which keeps its token bucket less
+// than half full. That test fails for a bucket of one token, which is full whenever a delivery is due. So the
+// result also stays true for a quarter of the time between deliveries after one is due, to let the next pop
+// arrive.
 bool is_in_full_use(const store::RateBucket& bucket, std::int64_t now_us) {
   if (!bucket.limit.on() || bucket.empty_at == 0) return false;
   const std::int64_t grace_us = bucket.limit.period_us() / bucket.limit.messages / 4;

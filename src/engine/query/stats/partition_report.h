@@ -12,9 +12,9 @@ namespace queen::query {
 
 class Reader;
 
-// Why a group's next message is or is not being delivered. The first state that applies is reported. A
-// PartitionReport has `ready` in place of `no_consumer`, because only all nodes together know whether a
-// consumer is waiting.
+// Why a group's next message is or is not being delivered. If several states apply, the first in this list is
+// reported. One node cannot know whether a consumer is waiting on another, so a PartitionReport says `ready`
+// even where `no_consumer` applies.
 BOOST_DEFINE_ENUM_CLASS(DeliveryState, paused, held, caught_up, leased, retry_delay, delayed, unreadable,
                         throttled, no_consumer, ready)
 BOOST_DEFINE_ENUM_CLASS(PausedBy, queue, group, partition)

@@ -71,8 +71,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
 
   for (const CursorState& cursor : cursors) {
-    // An implied cursor only estimates where a group that has not read the partition will start. Such a group
-    // is counted exactly by add_unread() below.
+    // Skip a group that has not read this partition yet, whose cursor is only an estimate. The loop over
+    // `registrations_` below counts its backlog exactly.
     if (cursor.implied) continue;
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
@@ -134,7 +134,8 @@ void QueueCounter::add_flow(const store::View& view, Pid pid, const store::Parti
   if (stall) return add_stall(*flow, *std::move(stall), view.partition_name(pid));
   if (limit) return;
 
-  // Messages in a retry delay do not wait for consumers, since more consumers would not deliver them sooner.
+  // Leave a partition in a retry delay out of the backlog that waits for consumers, since more consumers
+  // would not get its messages sooner.
   if (stored->retry_at > scan_.now_us()) return;
   flow->leased_partitions += cursor.lease_expires ? 1 : 0;
   add_backlog(view, flow->backlog, pid, row, cursor.next(row), cursor.backlog(row));

@@ -75,7 +75,8 @@ std::vector<QueueSummaryView> SummaryCache::read(const std::string& tenant,
   const std::shared_ptr<Tenant> cached = find_tenant(tenant);
   const MutexLock lock(cached->mutex);
   if (!queue) {
-    // `views` lists all of the tenant's queues, so any other cached queue has been deleted.
+    // Drop deleted queues from the cache by keeping only those in `views`, which lists all of the tenant's
+    // queues.
     std::map<std::string, Queue> existing;
     for (const QueueSummaryView& view : views) existing.insert(cached->queues.extract(view.name));
     cached->queues = std::move(existing);
