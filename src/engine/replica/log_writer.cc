@@ -148,8 +148,8 @@ void LogWriter::sync_group() {
     if (failed_) return;
     group = std::move(to_sync_.front());
     to_sync_.pop_front();
-    // Use post(), because a task scheduled with defer() would wait for the current task, which is about to
-    // block in fsync.
+    // Start the write of the next batch with post(). With defer(), it would not start until the current task
+    // ends, and this task is about to block in fsync.
     wake_writer(&Executor::post);
   }
   make_durable(std::move(group));

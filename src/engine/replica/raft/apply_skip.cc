@@ -108,9 +108,9 @@ Status rewrite_suffix(const RaftDirectory& directory, const LogSuffix& suffix, c
   return directory.disk.sync_dir(directory.path + "/raft");
 }
 
-// Decodes an entry that the operator wants to skip, and refuses the skip if decoding fails. Applying an entry
-// does no I/O, so any other failure happens on every node, but an entry that only this node cannot decode may
-// have been applied elsewhere.
+// Decodes an entry that the operator wants to skip, and refuses the skip if decoding fails. Skipping is safe
+// only if no node has applied the entry. Applying is deterministic, so it fails on all nodes alike, but
+// decoding may fail on this node alone, for example if it runs an older release.
 Result<machine::Entry> decode_to_skip(const qlog::StoredEntry& entry) {
   auto decoded = machine::decode_entry(entry.entry);
   if (decoded) return decoded;

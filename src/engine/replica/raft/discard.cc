@@ -38,8 +38,8 @@ Status request_discard(disk::Disk& disk, const std::string& directory) {
 Status discard_if_requested(RaftDirectory directory, Random& random) {
   disk::Disk& disk = directory.disk;
   const std::string marker = discard_marker_path(directory.path);
-  // Sync the directory, because a killed process may have created or removed the file that requests the
-  // discard without doing so.
+  // A killed process may have created or removed the file that requests the discard without syncing the
+  // directory. Sync it now, so that a power loss cannot undo that change after this call has acted on it.
   if (auto synced = disk.sync_dir(directory.path + "/raft"); !synced)
     return synced.error().code == Errc::not_found ? Status() : synced;
   const auto requested = disk.exists(marker);

@@ -195,8 +195,8 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);
   } else if (discovery_.founding()) {
-    // Drop other messages until this node has written entry 1. If the cluster already has a leader, it will
-    // send them again.
+    // While this node is creating a cluster, drop all other messages. Nothing is lost: if the cluster already
+    // has a leader, the leader sends them again.
     return;
   } else if (auto* raft = std::get_if<RaftMessage>(&body)) {
     receive_raft(*raft);
@@ -215,9 +215,9 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
 
 void RaftReplica::receive_raft(RaftMessage& message) {
   context_.consensus->set_abstains(has_other_directory());
-  // A member that was readmitted after losing data may still have an old log. Clear the hint in its rejection
-  // of where that log ends, so that the leader sends a snapshot instead of continuing the log.
-  // Acknowledgments from before the readmitting entry would be dropped by is_from_predecessor().
+  // A member that was readmitted after losing data may still have an old log. When it rejects an append,
+  // clear its hint of where that log ends, so that the leader sends a snapshot. Continuing the old log would
+  // never succeed, because is_from_predecessor() drops acknowledgments of entries before the readmission.
   if (message.kind == RaftMessage::Kind::append_response && message.reject &&
       message.reject_hint < peers_.added(message.from).value)
     message.reject_hint = message.log_term = 0;
@@ -307,8 +307,8 @@ void RaftReplica::on_durable(std::uint64_t number) {
 void RaftReplica::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership) return;
-  // No write is acknowledged in term 1, so if recovery truncated only entries of that term (a torn entry 1),
-  // forget that entries may have been lost.
+  // If recovery has truncated only entries of term 1, that is, a torn first entry, clear the record that
+  // acknowledged entries may be lost. No client's write is ever acknowledged in term 1.
   const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
   const HardState state{.term = std::max<std::uint64_t>(state_.hard.term, 1),
                         .vote = state_.hard.vote,
@@ -416,9 +416,9 @@ void RaftReplica::resign(UniqueFunction<void()> done) {
   if (halted_) check_resignation();
 }
 
-// Followers hear only from the leader. So while any follower is still finishing its requests before a
-// shutdown (draining), the leader announces that it is draining too, which keeps the other stopping followers
-// in the cluster.
+// During shutdown, a node stays in the cluster while it hears of another that is still finishing its client
+// requests (draining). Followers hear only from the leader, so the leader announces itself as draining for as
+// long as any follower is.
 bool RaftReplica::others_draining() {
   const bool draining = !halted_ && peers_.any_draining();
   context_.links.set_phase(draining && context_.consensus->status().leads ? Phase::draining : Phase::drained);

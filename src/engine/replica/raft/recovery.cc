@@ -215,9 +215,9 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
                                             directory.path, (*loaded)->node.value, self.value)};
   if (*loaded) return **loaded;
 
-  // Refuse a directory that has data but no Raft state with `invalid`, because the usual remedy for `corrupt`
-  // is to empty the directory. It may hold the only copy of a single node's data, while the other members are
-  // empty and have elected a leader.
+  // Refuse a directory that has data but no Raft state. The error is `invalid` and not `corrupt`, because
+  // operators respond to `corrupt` by emptying the directory, and this one may have been written by a node
+  // without Raft and hold the only copy of its data.
   if (has_data == HasData::yes)
     return Error{
         Errc::invalid,

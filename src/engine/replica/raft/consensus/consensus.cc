@@ -87,8 +87,8 @@ struct Consensus::State {
 };
 
 // Returns whether this node may start an election. raft-rs panics if a node becomes leader with entries that
-// are not durable. Vote requests wait for the writes, which prevents that, but the only voter of a cluster
-// wins without sending any.
+// are not durable. Normally that cannot happen, because vote requests are sent only after the pending writes.
+// A cluster's only voter wins without sending any, so it must wait here until its log is durable.
 bool Consensus::State::may_campaign() const {
   return !abstains && (!is_only_voter() || log_is_durable());
 }
@@ -100,9 +100,9 @@ bool Consensus::State::may_vote(const RaftMessage& request) const {
 }
 
 // Returns how far this node's vote for the candidate of `request` can be trusted, given that the node may
-// have lost entries. Doubt::synced is the last index that it had synced before the loss. If that entry's term
-// is unknown and the log has the index again, the index is ignored: a candidate that gets the vote is at
-// least as up to date as this log, even if it has another entry there.
+// have lost entries. Normally the candidate's log is compared with Doubt::synced, the last index synced
+// before the loss. That is skipped if the entry's term is unknown and this log has reached the index again,
+// because Raft's own check that the candidate is up to date then covers the index.
 Ballot Consensus::State::ballot_for(const RaftMessage& request) const {
   Doubt open = doubt;
   if (tail.synced_term == 0 && open.synced <= core.log().last()) open.synced = {};
@@ -125,8 +125,8 @@ bool Consensus::State::accepts(const RaftMessage& message) const {
       return may_vote(message);
     case Kind::vote_response:
     case Kind::pre_vote_response:
-      // Vote requests are sent only once the log is durable, so a vote that arrives earlier belongs to
-      // another campaign.
+      // Ignore a granted vote while the log has writes that are not durable. This node sends its vote
+      // requests only after those writes, so the vote must answer an earlier election.
       return !vote_in(message) || log_is_durable();
     case Kind::timeout_now:
       return may_campaign();
@@ -148,9 +148,10 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
     return Received::ok;
   }
 
-  // The commit index of a heartbeat covers only entries that this node has acknowledged, and raft-rs does not
-  // check that they exist. A node started from an old copy of its data may lack them or have others, and a
-  // node whose damaged log was truncated may lack them.
+  // Detect that this node has lost entries, which raft-rs does not check. The leader's heartbeat names as
+  // committed only entries that this node has acknowledged, so they should be in its log. They may be missing
+  // or different if the node was started from an old copy of its data, and missing if its damaged log was
+  // truncated.
   const bool lacks_entries = message.commit > own.last;
   const bool has_others = !lacks_entries && message.commit > own.commit && message.commit_term != 0 &&
                           core.log().term_at({message.commit}) != message.commit_term;
@@ -158,9 +159,9 @@ Consensus::Received Consensus::State::receive_from_leader(const RaftMessage& mes
 
   leader_heard = now;
 
-  // If this node has reported that it may have lost entries, the leader's heartbeat echoes the report's id
-  // (the doubt mark) and names an entry. Once this node has that entry, it has everything that it may have
-  // lost.
+  // A node that may have lost entries reports that with an id (the doubt mark). The leader's heartbeats echo
+  // the id, and name the leader's last entry at the time of the report. Once this node has that entry, it has
+  // all that it may have lost, and `doubt` is cleared.
   const bool has_end =
       message.index <= core.log().applied().value ||
       (message.index <= own.durable && core.log().term_at({message.index}) == message.log_term);
@@ -245,8 +246,9 @@ void Consensus::State::process(RaftCore::Ready ready) {
   }
   for (const BridgeMessage& message : std::span(ready.messages, ready.message_count))
     send(message, ready.hold_messages);
-  // raft-rs keeps a record of each batch of work (Ready), even of one without entries, until it is told that
-  // the batch is durable. Tell it now, or the records would accumulate.
+  // If no log write is pending, tell raft-rs that all its batches of work (Ready) are durable. It keeps a
+  // record of each batch until then, even of one that had nothing to write, and these would otherwise
+  // accumulate.
   if (writes.empty()) core.all_persisted();
   if (ready.apply_to != 0) apply({ready.apply_to});
   if (ready.read_round != 0 && core.leads() && !failed) host.on_read_confirmed(ready.read_round);
@@ -292,8 +294,8 @@ void Consensus::State::send(const BridgeMessage& message, bool after_writes) {
 void Consensus::State::apply(EntryIndex index) {
   for (EntryIndex next = core.log().next_membership(); next != EntryIndex{} && next <= index;
        next = core.log().next_membership()) {
-    // The index of a membership entry is saved before the entry takes effect. A restart would otherwise bring
-    // back the previous membership, whose majority may be gone for good.
+    // Save the index of a committed membership entry before the entry takes effect. Otherwise a restart would
+    // bring back the previous membership, too many of whose voters may have been shut down to elect a leader.
     if (!save(next)) return;
     core.apply(next);
     // A new leader may commit an earlier leader's entry that removes the new leader from the voters. It must
@@ -304,9 +306,9 @@ void Consensus::State::apply(EntryIndex index) {
   core.apply(index);
 }
 
-// Tells raft-rs that a snapshot transfer has ended, one heartbeat interval after the snapshot was offered.
-// Until then raft-rs sends the member nothing, and the real end is never reported, because the member
-// restarts to load the snapshot.
+// Tells raft-rs, one heartbeat interval after a snapshot was offered to a member, that the transfer has
+// ended, even if it has not. raft-rs suspends replication to the member until it is told so, and the member
+// never reports the end itself, because it restarts to load the snapshot.
 void Consensus::State::end_snapshot_offers() {
   std::erase_if(offer_ends, [&](const auto& offer) {
     const auto& [member, end] = offer;
@@ -368,9 +370,9 @@ void Consensus::persisted(std::uint64_t number) {
   State& state = *state_;
   if (state.failed) return;
   state.writes.finish(number);
-  // Do not report durable entries to raft-rs while a write that truncates the log is pending. raft-rs
-  // identifies an entry by index and term, so an entry that one write removes and the next restores would
-  // count as durable too early.
+  // Do not report durable entries to raft-rs while a later write that truncates the log is pending. That
+  // write may remove an entry that yet another write adds again. raft-rs knows entries only by index and
+  // term, so it would take the new copy for durable before it is written.
   if (!state.writes.truncating()) state.core.persisted(number);
 }
 
@@ -415,8 +417,8 @@ bool Consensus::restore(std::vector<EntryPtr> entries) {
   append.entries = std::move(entries);
   if (!is_well_formed(append, append.to)) return false;
 
-  // A leader proposes a membership entry only after the previous one is committed, so the second-to-last
-  // membership entry can serve as the commit index.
+  // Set the commit index of the append to the second-to-last membership entry. That entry is known to be
+  // committed, because a leader proposes a membership change only after the previous one has committed.
   std::uint64_t previous = log.last_membership().index.value;
   for (const EntryPtr& entry : append.entries)
     if (entry->membership) append.commit = std::exchange(previous, entry->index.value);
@@ -448,9 +450,9 @@ void Consensus::flush() {
                                      term_at(tail.end) == tail.end_term)
     state.doubt = {};
 
-  // Save the term and the vote before any message is sent; the rest of this function does not change them.
-  // The index of the current membership entry is new here only after startup, because apply() saves later
-  // ones.
+  // Save the term and the vote before any message is sent, as Raft requires; the rest of this function does
+  // not change them. The index of the membership entry in force is saved too, in case startup has advanced
+  // it.
   if (!state.save(membership().index)) return;
 
   while (const auto message = state.writes.release()) state.host.send(*message);

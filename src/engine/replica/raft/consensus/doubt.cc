@@ -56,9 +56,9 @@ std::vector<RaftMessage> Tally::add(const Vote& vote, const Membership& membersh
   return grants;
 }
 
-// Returns true if the candidate has won: a majority has voted for it with Ballot::sure, so that no lost entry
-// can matter, or every voter has responded. In the second case nobody wins if a majority is known to have
-// lost entries, which may have been the only copies.
+// Returns true if the candidate has won. Either a majority has voted for it and has lost no entry that it
+// might lack (Ballot::sure), or every voter has responded. The latter is not enough if a majority is known to
+// have lost entries, because those nodes may have had the only copies of a committed entry.
 bool Tally::decided(const Membership& membership) const {
   std::size_t responses = 0, sure = 0, lost = 0;
   for (const Member& member : membership.members) {

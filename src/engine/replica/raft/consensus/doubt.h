@@ -34,7 +34,8 @@ enum class Ballot : std::uint8_t {
 Ballot ballot_for(const Doubt& doubt, std::uint64_t synced_term, EntryIndex last, std::uint64_t last_term);
 
 // Encodes `ballot`, which says how far the vote can be trusted, into a granted vote or pre-vote. Any ballot
-// but `sure` is sent as a rejection with extra fields. `term` is the sender's.
+// but `sure` is sent as a rejection with extra fields, so that a node that does not know those fields does
+// not count the vote. `term` is the sender's.
 RaftMessage qualify_vote(RaftMessage grant, Ballot ballot, std::uint64_t term);
 // A granted vote and how far it can be trusted. vote_in() decodes it from a response that qualify_vote()
 // made, and returns nullopt if the voter really refused.

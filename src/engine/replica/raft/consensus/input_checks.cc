@@ -82,7 +82,8 @@ bool is_well_formed(const RaftMessage& message, NodeId self) {
 
 bool contradicts_committed(const RaftMessage& message, const LogIndex& log, EntryIndex commit) {
   const auto contradicts = [&](EntryIndex index, std::uint64_t term) {
-    // The term of a purged entry is unknown, but cannot exceed that of a later entry.
+    // The term of an entry that was purged from the log is unknown. But terms never decrease along the log,
+    // so a term above that of the last purged entry is a contradiction.
     if (index < log.purged()) return term > log.term_at(log.purged());
     return index <= commit && log.term_at(index) != term;
   };

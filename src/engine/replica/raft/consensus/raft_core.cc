@@ -9,9 +9,10 @@
 namespace queen::replica {
 namespace {
 
-// The commit index is not stored, but a node must not come back with a membership that is two changes old:
-// its majorities need not overlap with the current ones. A leader proposes a change only after the previous
-// one is committed, so the second-to-last membership entry of any log is committed.
+// Returns the highest index that is known to be committed at startup; the commit index itself is not stored.
+// This includes the second-to-last membership entry, because a leader proposes a change only after the
+// previous one has committed. A node must not start with an older membership, whose majorities need not
+// overlap with those of the newest.
 EntryIndex commit_at_startup(const RecoveredLog& log) {
   const EntryIndex commit = std::max(log.checkpoint, log.state.membership_commit);
   const std::size_t count = log.memberships.size();
@@ -128,8 +129,8 @@ RaftCore::RaftCore(const Consensus::Config& config, const RecoveredLog& log, Con
   for (const Member& member : log_.membership().members)
     members.push_back(to_bridge(member.id, log_.membership()));
 
-  // Entry 1 and snapshots are written without raft-rs, so the term of the log's last entry can be above the
-  // saved term.
+  // Start in the term of the log's last entry if that is above the saved term. This can happen because
+  // snapshots and a new cluster's first entry are written without going through raft-rs.
   const std::uint64_t term = std::max(log.state.term, log_.term_at(log.last));
   const BridgeConfig initial{.id = config.self.value,
                              .term = term,

@@ -6,8 +6,8 @@
 
 namespace queen::replica {
 
-// Returns an entry without effects, such as a new leader begins its term with. `now_us` is wall time, and
-// only determines when the log file is sealed.
+// Returns an entry without effects, like the one with which a new leader begins its term. `now_us` is wall
+// time, and is used only to decide when the log moves on to a new file.
 EntryPtr make_blank_entry(EntryIndex index, std::uint64_t term, std::int64_t now_us);
 EntryPtr make_membership_entry(const Membership& membership, std::uint64_t term, std::int64_t now_us);
 // Returns the placeholder that replaces a log entry that the operator has asked to skip. `decoded` is the

@@ -96,9 +96,9 @@ void EntryReader::load(EntryIndex first, EntryIndex last) {
   });
 }
 
-// Queues the entries that raft-rs wants to send. While it searches for the end of a follower's log, raft-rs
-// repeats the same request with every heartbeat. Entries that were already sent are then replaced by an empty
-// append, which the follower rejects if they were lost.
+// Queues the entries that raft-rs wants to send to the follower. While raft-rs searches for the end of the
+// follower's log, it repeats its request with every heartbeat. Entries that were already sent are not sent
+// again. An empty append that follows them is sent instead, which the follower rejects if they never arrived.
 void AppendStream::request(const RaftMessage& append, std::uint64_t count) {
   const std::uint64_t from = append.index + 1;
   if (from < first_ || from > end_) {
@@ -235,8 +235,8 @@ void RaftLog::deliver(EntryIndex commit) {
        unapplied_.pop_front())
     unapplied_bytes_ -= unapplied_.front().bytes;
 
-  // Committed entries stay in memory until they are applied, so limit them to half the size of the entry
-  // cache as well.
+  // Limit the bytes of committed entries that wait for the apply thread. They cannot be evicted from memory,
+  // so besides their own limit they may take at most half of the entry cache.
   const Bounds& bounds = context_.settings.bounds;
   const std::uint64_t cached_max =
       std::max(context_.settings.cache_bytes_max / 2, bounds.delivery_bytes.get());
@@ -266,8 +266,9 @@ void RaftLog::send_appends(const Consensus::Status& status) {
 
 void RaftLog::on_loaded(EntryIndex first, const Status& status) {
   const bool needed_here = first > delivered_;
-  // A failed read of log entries is harmless if it can be retried, or if the entries were purged from the
-  // Raft log meanwhile, so that their files may have been deleted.
+  // Carry on if the read of log entries succeeded or can be retried (`busy`). Also ignore a failure to read
+  // entries that this node does not need and has purged from the Raft log meanwhile, since their files may
+  // have been deleted.
   if (status || status.error().code == Errc::busy ||
       (!needed_here && first <= context_.consensus->status().purged))
     return events_.on_loaded();

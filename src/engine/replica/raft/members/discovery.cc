@@ -33,10 +33,10 @@ Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlo
     : context_(context) {
   if (!context.membership().members.empty()) return;
 
-  // A node without data joins an existing cluster instead of creating one if it has seen a term above 1,
-  // because the first members stay in term 1 until entry 1 is durable. The exception is a node whose recovery
-  // has truncated entry 1 (`in_doubt`): it gets that entry again from the others, and can then repair the
-  // rest of its log.
+  // A node without data joins instead of creating a cluster if it has seen a term above 1, which proves that
+  // the cluster exists: its first members stay in term 1 until they have written entry 1. The exception is a
+  // node that lost its entry 1 when its damaged log was truncated (`in_doubt`). It takes the steps of
+  // creating a cluster to get that entry from the others, and can then repair the rest of its log.
   if (const auto status = context.consensus->status();
       context.settings.join || (status.term > 1 && !status.in_doubt)) {
     context.log.info("this fresh node joins an existing cluster");
@@ -124,9 +124,9 @@ Membership Discovery::founding_membership() const {
   }
   const Bytes bytes = encode_membership(out);
   out.cluster_id = xxh3_64(bytes) | 1;
-  // The marker, which authenticates log records, must be secret from clients. It is derived from the
-  // directory ids, as is the cluster id that clients see. A single directory id might be computed back from
-  // the cluster id, so a cluster of one node draws a random marker.
+  // The marker authenticates log records, so clients must not be able to compute it. Like the cluster id,
+  // which clients see, it is normally a hash of the members' random directory ids. With only one member, the
+  // directory id might be recovered from the cluster id, so the marker is drawn at random instead.
   if (out.data_version >= machine::kKafkaStorageVersion)
     out.marker = qlog::marker_from(out.members.size() == 1 ? context_.random.secret() : xxh3_64(bytes, 1));
   return out;
@@ -144,8 +144,9 @@ std::string Discovery::missing_founders() const {
   return fmt::format("{}", fmt::join(ids, ", "));
 }
 
-// Returns advice for the operator of a node that hears from no other node. The others respond to the address
-// that is listed for this node, so if that address is wrong, they seem to be down.
+// Returns advice for the operator of a node that hears from no other node. The others send their responses to
+// the address that is listed for this node, so if that address is wrong, they seem to be down although they
+// are running.
 std::string Discovery::address_advice() const {
   const auto& peers = context_.settings.peers;
   std::string address;

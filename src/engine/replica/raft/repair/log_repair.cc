@@ -106,7 +106,9 @@ bool LogRepair::receive(NodeId from, PeerMessage& message) {
 }
 
 void LogRepair::on_request(NodeId from, const RecordRequest& request) {
-  // The applied index is read first, so that the records up to it were committed when they were read.
+  // Read the applied index before the records. The response declares the records up to that index committed.
+  // With an index read afterwards, it could include uncommitted records that a new leader has replaced in
+  // between.
   const EntryIndex applied = replica_.applied();
   auto range = replica_.read_records(request);
   if (!range) {
@@ -237,9 +239,9 @@ LogRepair::Replica BootRepair::repaired_replica() {
           .tail_version = [version = parts_.random.next() | 1] { return version; }};
 }
 
-// Returns the first unreadable range (hole) of a log file. A hole whose end is unknown may also hide entries
-// after the checkpoint. Once it is filled, nothing would show that loss, so record_doubt() first notes that
-// acknowledged entries may be missing.
+// Returns the first unreadable range (hole) of a log file. A hole whose end is unknown may also cover entries
+// after the checkpoint, and once the repair has filled it, nothing would show that those are gone. So for
+// such a hole, this first records durably that the node may have lost acknowledged entries.
 Result<std::optional<qlog::Hole>> BootRepair::find_hole(LogRepair::File file) {
   const qlog::FileExtent& extent = extents_.at(file);
   auto hole = qlog::find_hole(parts_.directory.disk, parts_.logs.directory, extent);

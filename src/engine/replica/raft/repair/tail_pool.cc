@@ -45,8 +45,8 @@ void TailPool::add(NodeId node, const qlog::TailPage& page) {
             next_);
 }
 
-// Adds one log record. A record with messages stores only the term of the previous entry, which is also its
-// own, because the first entry of a term has no messages.
+// Adds one log record. A record with messages does not store its entry's term, only that of the previous
+// entry. The two are equal, because the first entry of a term never has messages.
 void TailPool::add(LogId log, const qlog::Record& record, Cut* own) {
   const std::uint64_t previous = record.stamp.previous_term;
   const EntryId id{record.is_part() ? record.term() : previous, record.seq};
@@ -119,9 +119,9 @@ EntryId TailPool::newest_own(EntryId last) const {
   return cuts_.empty() ? last : newest_of(cuts_.begin()->second.ends, last);
 }
 
-// Recovery may have truncated this node's log several times, and keeps each removed end (a cut). This uses
-// the longest cut that extends the latest one, because after a crash during a repair, the latest may hold
-// only the beginning of an earlier one.
+// Recovery may have truncated this node's log several times, and keeps each removed end (a cut). Look up the
+// term in the longest cut that extends the latest one. After a crash during a repair, the latest cut may hold
+// only the part of an earlier one that had been restored so far.
 std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   EntryId longest;
   for (const auto& [number, cut] : cuts_)

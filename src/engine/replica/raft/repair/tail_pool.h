@@ -41,12 +41,12 @@ class TailPool {
   // Returns the highest entry index whose records are kept in memory, or UINT64_MAX if all records fit.
   std::uint64_t window_end() const { return window_end_; }
 
-  // Returns the newest entry that is known to be in one log with `last`, or else `last`. Records of that
-  // entry may be missing. Considers only what this node's recovery truncated most recently, because an
-  // earlier truncation may have removed entries of a higher term that a leader has since overwritten.
+  // Returns the newest entry that is known to continue the log that ends with `last`, or else `last`. Records
+  // of that entry may be missing. Considers only what this node's recovery truncated most recently, because
+  // an earlier truncation may have removed entries of a higher term that a leader has since overwritten.
   EntryId newest_own(EntryId last) const;
-  // Returns the newest entry, among the records of all nodes, that is known to be in one log with `last`, or
-  // else `last`. Records of that entry may be missing.
+  // Returns the newest entry, among the records of all nodes, that is known to continue the log that ends
+  // with `last`, or else `last`. Records of that entry may be missing.
   EntryId newest(EntryId last) const { return newest_of(ends_, last); }
 
   // Returns the entries that follow `last` in the log that ends with `goal`, up to the first that is
@@ -71,8 +71,8 @@ class TailPool {
   struct Cut {
     EntryId base;
     Ends ends;
-    // For each log, the index of the entry whose closing record (the entry or its stub) ends the truncated
-    // bytes, or 0 if they end with anything else.
+    // For each log: if the bytes truncated from it end with the last record that an entry wrote there (the
+    // entry itself, or a stub that refers to it), that entry's index; otherwise 0.
     std::map<LogId, std::uint64_t> last_parts;
     EntryId end() const { return ends.empty() ? base : EntryId{ends.begin()->first, ends.begin()->second}; }
   };

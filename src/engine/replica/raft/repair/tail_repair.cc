@@ -181,10 +181,10 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   download = {.version = response.version, .from = response.page.next, .done = !response.page.more};
 }
 
-// Appends the rebuilt entries to the log. Those that this node's recovery truncated most recently come first,
-// because they are right whatever the silent members have. Entries from other members or from earlier
-// truncations are appended only once every voter has responded: a repair removes nothing, so an outdated
-// entry would block a newer log that arrives later.
+// Appends the rebuilt entries to the log. Those that this node's recovery truncated most recently are
+// appended at once, since that only returns the log to its previous state. Entries from other members or from
+// earlier truncations wait until every voter has responded: a repair never removes entries, so an outdated
+// one would block a newer log that arrives later.
 void TailRepair::restore(const Doubt& doubt, bool voters_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {

@@ -61,8 +61,8 @@ bool SnapshotOffers::obsolete(NodeId to, const Target& target) const {
   const Member* member = context_.membership().find(to);
   if (!status.leads || member == nullptr || takes_too_much_room(to, target)) return true;
 
-  // Give up a snapshot of which no chunk has been requested for this long. A member whose disk hangs still
-  // responds to the leader, so raft-rs keeps asking for the snapshot.
+  // Give up a snapshot of which the member has requested no chunk for `hold_us`. Waiting for raft-rs to stop
+  // asking for the snapshot is not enough, because a member whose disk hangs still answers heartbeats.
   const std::int64_t hold_us = std::max(kSnapshotIdleUs, context_.settings.purge_hold_us);
   if (target.offer && context_.now_us() - target.progress_us > hold_us) return true;
 
