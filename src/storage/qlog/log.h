@@ -129,7 +129,7 @@ struct LogState {
   struct Active {
     std::uint32_t id = 0;           // id of the log's active file; 0 = no file yet
     std::uint64_t length = 0;       // bytes of the file's header and records, without preallocated zeros
-    std::uint64_t first_seq = 0;    // the entry index that the file was opened for
+    std::uint64_t first_seq = 0;    // lowest entry index that the file may hold
     std::uint64_t highest_seq = 0;  // upper bound on the entry indexes in the log
     std::int64_t opened_us = 0;     // time of the entry that started the file; 0 if recovery found it empty
     std::int64_t oldest_us = 0;     // timestamp of the file's oldest message; 0 = none

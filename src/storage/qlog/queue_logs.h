@@ -212,8 +212,8 @@ struct ReadLimits {
   // Applies the byte limit only between appends (the messages of one log record), since an append is always
   // decoded in full.
   bool whole_appends = false;
-  // A Kafka batch in the log that begins at or after this offset is returned undecoded, and counts as one
-  // message. Such a batch is returned whole, even if the read starts in the middle of it.
+  // A stored Kafka batch that lies within [batches_from, end_offset) is returned undecoded, and counts as one
+  // message. It is returned whole, even if the read asks for an offset in its middle.
   std::uint64_t batches_from = UINT64_MAX;
 };
 
@@ -223,8 +223,8 @@ struct AppendInfo {
   std::uint64_t end = 0;  // the offset after the last message
   std::int64_t created_at = 0;
   std::uint32_t count = 0;
-  // The size of the append's messages on disk, plus the record's trailer if it has one. The value is too low
-  // for a Kafka batch, because a hash per message is subtracted, which such a record does not have.
+  // The size of the append's messages on disk: the record's length without its header and a 16-byte id hash
+  // per message. It is too low for a Kafka batch, whose record has no such hashes.
   std::uint32_t stored_bytes = 0;
 };
 // The transaction id hashes of an append, read from its record.

@@ -130,8 +130,8 @@ void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
 }
 
 bool Overlay::erase(Keyspace keyspace, BytesView key) {
-  // A row that is not visible needs no tombstone. This overlay already has the writes of all unapplied log
-  // entries, so none of them can still create the row in the underlying store.
+  // Record an erasure only if the row exists. A missing row cannot appear in the underlying store later,
+  // because this overlay already includes the writes of all unapplied log entries.
   if (!find(keyspace, key)) return false;
   add({keyspace, key, std::nullopt});
   return true;

@@ -89,8 +89,8 @@ class Store final : public TypedTables, public SharedStore {
   // Rows that belong to no tenant count for the default tenant.
   std::int64_t memory_of(std::string_view tenant) const;
   MemoryByTenant memory_by_tenant() const;
-  // Recomputes each tenant's memory use by visiting every row. Unlike memory_by_tenant(), it counts the rows
-  // that deleted partitions have left for garbage collection for the default tenant.
+  // Recomputes each tenant's memory use by visiting every row. Rows left over from deleted partitions count
+  // for the default tenant here, whereas memory_by_tenant() charges their former owner.
   MemoryByTenant count_memory() const;
 
   // Estimates how many rows the next checkpoint will write, and the bytes of their keys and values, in

@@ -133,8 +133,9 @@ Result<bool> is_last_record(disk::File& file, std::uint64_t size, std::uint64_t 
   if (!data_after) return data_after.error();
   if (*data_after) return false;
 
-  // Check whether only the length field was damaged: if the record's checksum matches once the record is
-  // taken to end where the next valid record begins, then real records follow it.
+  // A damaged length field could hide real records. Test for that by letting the record end where the next
+  // valid one begins: if its checksum then matches, only the length was damaged, and this is not the last
+  // record.
   const auto inside = find_valid_record(file, size, position + kRecordFixedBytes, kAnySeq);
   if (!inside) return inside.error();
   if (!*inside) return true;

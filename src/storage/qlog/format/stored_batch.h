@@ -15,8 +15,8 @@ struct StoredBatch {
   BytesView batch;              // the Kafka batch; not validated, but at least as long as a batch header
 };
 
-// Returns the number of bytes that write_stored_batch() writes for a valid Kafka batch. `producer_sub` has at
-// most 65,535 bytes.
+// Returns the number of bytes that write_stored_batch() writes for a valid Kafka batch. `producer_sub`, the
+// producer's authenticated identity, must have at most 65,535 bytes.
 std::size_t stored_batch_bytes(const record_batch::RecordBatch& batch, BytesView producer_sub);
 // Writes a Kafka batch in its on-disk form to `out`, whose size must be exactly stored_batch_bytes().
 // `records_bytes` is the size of the batch's records after decompression, and `time_ms_max` is their highest

@@ -174,9 +174,9 @@ ActiveIndex ActiveIndex::before(std::uint64_t end) const {
 }
 
 Bytes ActiveIndex::encode(std::uint64_t file_id, std::uint64_t file_bytes) const {
-  // Sort the records by partition id. All writes wait for this sort, so the ids are copied out of the nodes:
-  // comparing through pointers would miss the CPU cache. The records of a partition were added in offset
-  // order, so a stable radix sort by id is enough.
+  // Sort the records by partition id, with a stable radix sort, which keeps each partition's records in
+  // offset order. Writes to the logs wait for this, so the ids are first copied into one array to avoid cache
+  // misses.
   using Key = std::pair<std::uint64_t, const Node*>;
   std::vector<Key> order, sorted(size_);
   order.reserve(size_);

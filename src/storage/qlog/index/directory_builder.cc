@@ -156,8 +156,8 @@ bool DirectoryBuilder::maybe_build(Log& log) {
   next.swaps = swaps;
 
   auto done = build(log, next);
-  // Do not give up on the log if the build failed because one of its files was changed or removed meanwhile.
-  // A later call retries.
+  // A failed index build excludes the log from further builds, unless the cause may be a shutdown or a
+  // concurrent change of the log's files. `true` only means that a build was attempted.
   if (done || !should_continue_() || log.swaps() != swaps) return true;
   failed_.insert(log.id());
   logs_.shared().log.warn("directory_build_failed", {{"log", log.id().value}, {"error", done.error().what}});

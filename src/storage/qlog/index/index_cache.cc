@@ -169,8 +169,8 @@ Status IndexCache::write(const std::string& path, BytesView bytes) {
 }
 
 void IndexCache::put(const FileKey& key, const std::string& path, std::uint64_t file_bytes, Bytes bytes) {
-  // An earlier attempt to seal this log file may have cached an index and then failed on a full volume. That
-  // index is outdated.
+  // Drop any cached index of this log file. An earlier attempt to seal the file may have cached one and then
+  // failed, and the file may have grown since.
   erase(key);
   const bool written = static_cast<bool>(write(path, bytes));
   // A large index that was written is not cached here. It is mapped from disk on first use.

@@ -103,8 +103,8 @@ Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& fil
     shared_.damage.record(key, kFileHeaderBytes, index.error().what);
   if (index || !out_of_descriptors(index.error())) return index;
 
-  // The process is out of descriptors. SharedState::open() waits for a free one, so open the index only to
-  // wait, and then try again.
+  // Loading the index failed for lack of file descriptors. SharedState::open() blocks until one is free, so
+  // call it just to wait, and then load the index again.
   if (const auto waited = shared_.open(path, disk::Open::read); !waited && out_of_descriptors(waited.error()))
     return index;
   return shared_.indexes.get(key, path, file.bytes, records);

@@ -29,8 +29,9 @@ class BatchBuilder {
   // failure. Errors: corrupt, unavailable.
   Status add(const FileKey& file, const IndexRecord& at) {
     const bool keeps_batch = at.base_offset >= limits_.batches_from && at.end <= limits_.end_offset;
-    // A Kafka batch is returned whole, and the index does not show whether a record holds one. So a record
-    // that could be returned as a batch is read only if all of it fits in the byte limit, or it is the first.
+    // Stop before a record that is past the requested range, or that may be a Kafka batch and would exceed
+    // the byte limit: a batch cannot be returned in part. The first record is exempt from the byte limit, so
+    // that a read always makes progress.
     if (at.base_offset >= limits_.end_offset ||
         (keeps_batch && !empty() && bytes_ + at.length > limits_.payload_bytes_max)) {
       full_ = true;
@@ -121,7 +122,8 @@ class PartitionReader {
       run_ = std::move(*run);
       if (slow_) read_ahead(0);
       auto done = read_run();
-      // The file may have been replaced during the read, so search again.
+      // If the read failed while a file of the log was replaced or truncated, the record positions may just
+      // be stale. Look them up again instead of reporting damage.
       if (!done && log_.swaps() != swaps_) {
         run_ = {};
         continue;
@@ -251,10 +253,9 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// Returns the uncompressed size of an append's messages from their first stored bytes: a stored Kafka batch
-// begins with that size, and a zstd frame has it in its header (RFC 8878, 3.1.1.1). Those bytes are read
-// without the record's checksum, so an implausibly high size is confirmed by reading the whole record. Such a
-// record is small compared with the size that it claims.
+// Returns the uncompressed size of an append's messages, which is in the first bytes of a stored Kafka batch
+// or a zstd frame (RFC 8878, 3.1.1.1). Reading only those bytes bypasses the record's checksum, so if they
+// claim an implausible compression ratio, the whole record is read and verified.
 Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
   constexpr std::uint32_t kZstdHeaderBytesMax = 18;
   constexpr std::uint64_t kUnverifiedRatioMax = 16;

@@ -108,8 +108,8 @@ double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budge
   INVARIANT(partitions.size() == count, "{} results for {} partitions", partitions.size(), count);
 
   std::size_t dead_of_sample = 0;
-  // Count expired records as dead, even if a lease or a dead letter may still need them. An estimate that is
-  // too high only causes a complete scan.
+  // Count expired records as dead, even if a lease or a dead letter may still need them. That is safe because
+  // the estimate only decides whether the file gets an exact scan.
   for (std::size_t i = 0; i < count; ++i)
     if (expired(sample[i], partitions[i])) ++dead_of_sample;
   const double estimated = static_cast<double>(dead_of_sample * left) / static_cast<double>(count);
@@ -388,9 +388,9 @@ void FileReclaimer::finish_copy() {
   copy_.reset();
 }
 
-// Asks the host which records have died since the last call, and makes the files that may hold them eligible
-// for a scan again. No scan may be in progress: it could have passed such a record, and would then mark its
-// file as having nothing to free.
+// Asks which records have expired since the last call, so that the files that may hold them are scanned
+// again. Must not be called during a scan, which might already have counted such a record as live, and would
+// then wrongly mark its file as having nothing to free.
 void FileReclaimer::apply_releases() {
   INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
@@ -416,8 +416,8 @@ void FileReclaimer::apply_releases() {
 // Returns an upper bound on the timestamps of the records that `release` reports as dead.
 std::int64_t FileReclaimer::newest_released_us(const ReclamationHost::Release& release) {
   if (release.end == ReclamationHost::Release::kWholeLog) return INT64_MAX;
-  // Once half of this reclaim pass's time is used, skip the index lookup and assume that any record may have
-  // died. The remaining time is for scanning files.
+  // Once half of the time for this round of reclamation is used, save the rest for scanning files: skip the
+  // index lookup and return the highest timestamp, which means that any record of the log may have expired.
   if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;
   const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
   return last && !last->empty() ? last->front().created_at : INT64_MAX;
@@ -429,8 +429,9 @@ void FileReclaimer::examine_unlisted() {
   for (std::size_t left = unlisted_.size(); left > 0 && report_.examined < bounds_.reclaim_files; --left) {
     const auto [id, file_id] = unlisted_.front();
     unlisted_.pop_front();
-    // Read the recovery floor (the highest entry that may be reclaimed) before the file's details, because a
-    // file with later entries may be truncated meanwhile.
+    // Read the highest entry that may be reclaimed before the file's details. In the other order, the file
+    // could be truncated and this limit could advance in between, so that outdated details would pass the
+    // check.
     const std::uint64_t floor = host_.recovery_floor().value;
     const auto log = logs_.find(id);
     const auto found = log ? log->file(file_id) : std::nullopt;
@@ -465,14 +466,15 @@ void FileReclaimer::walk() {
 }
 
 bool FileReclaimer::walk_log(Log& log) {
-  // Read the recovery floor (the highest entry that may be reclaimed) before the list of files, because a
-  // file with later entries may be truncated after it was listed.
+  // Read the highest entry that may be reclaimed before the list of files. In the other order, a file could
+  // be truncated and this limit could advance in between, so that its outdated details would pass the check.
   const std::uint64_t floor = host_.recovery_floor().value;
   const auto files = log.sealed_files();
   const auto obsolete = log.obsolete_files();
   for (const auto& file : *files) {
     if (file.id <= walk_.last_file_id || lists_file(obsolete, file.id)) continue;
-    // The file's entries may still be replayed, sent to another replica or truncated.
+    // Do not reclaim a file yet if some of its entries may still be replayed, sent to another replica or
+    // truncated.
     if (file.highest_seq > floor) continue;
     if (!is_candidate(log.key_of(file))) continue;
     if (report_.examined >= bounds_.reclaim_files || budget_.spent()) return false;
@@ -538,8 +540,8 @@ void FileReclaimer::decide(const LivenessScan& scan) {
   if (!log) return;
   if (scan.all_dead()) return mark_obsolete(*log, scan.file());
 
-  // A purge of erased data rewrites the file if it has anything but live messages. Otherwise enough of the
-  // file must be dead.
+  // While erased data is being purged from the file, rewrite it if it holds anything but live messages.
+  // Otherwise rewrite it only if the configured percentage of its message bytes has expired.
   const bool worth_rewriting =
       must_purge(scan.log(), scan.file())
           ? scan.any_dead() || scan.has_unindexed_records()
@@ -599,22 +601,23 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
   ++report_.rewritten;
   rewrite_not_before_us_ = std::max(now(), rewrite_not_before_us_) +
                            static_cast<std::int64_t>(copy->fresh.bytes) * 1'000'000 / kCopyBytesPerSecond;
-  // During a purge of erased data, leave the rewritten file alone for a while. Under steady retention it
-  // would otherwise be rewritten again and again, ahead of the files that the purge still needs.
+  // While erased data is being purged, postpone the next scan of the file just rewritten. If its messages
+  // keep expiring, it would otherwise be rewritten again and again, and delay the files that still hold
+  // erased data.
   if (!purge_.last_files.empty())
     file_states_[log.key_of(copy->fresh)] = {.dead_prefix = 0,
                                              .recheck_at_us = now() + kRecheckAfterFailureUs,
                                              .live_from_us = std::nullopt,
                                              .purged = true};
 
-  // The rewritten copy may replace the old file only after the next checkpoint. Marking the log as changed
-  // causes a checkpoint even on an idle node.
+  // The copy must not replace the old file before the next checkpoint, because the last one may still need
+  // the omitted messages. Marking the log as changed causes a checkpoint even on an idle node.
   logs_.mark_changed(log.id());
   copy_.emplace(
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
 
-  // A rewritten copy that omits no message, but only entry records and padding, has everything that any
-  // checkpoint needs. It can replace the old file without waiting for a new checkpoint.
+  // If the rewritten copy omits messages, it has to wait for a new checkpoint. If it omits only entry records
+  // and padding, no checkpoint needs those, so it replaces the old file at once.
   if (scan.any_dead()) return;
   copy_->checkpoints_begun = 0;
   finish_copy();

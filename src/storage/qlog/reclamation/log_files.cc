@@ -81,7 +81,7 @@ void Log::replace_directories(const SealedDirectories& old, std::shared_ptr<cons
   shared_.indexes.count_maps(static_cast<std::int64_t>(all->size()) - before);
   std::shared_ptr<const SealedDirectories> fresh = std::move(all);
   const MutexLock guard(mutex_);
-  // After the swap, `fresh` holds the old list, so its files are unmapped only after the lock is released.
+  // Swap instead of assigning, so that the old index files are unmapped only after the lock is released.
   std::swap(directories_, fresh);
 }
 

@@ -134,8 +134,8 @@ Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLim
 Result<bool> ReclamationImpl::seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits) {
   const ActiveFile file = log.active_file();
   const bool at_limit = limits.contains(log.id()) && has_reached(limits.at(log.id()), file, now_us);
-  // A busy log always has an unsynced write, so this thread cannot seal its file. Ask the writer to seal it
-  // too.
+  // This thread can seal a file only if it has no unsynced write, which may never happen in a busy log. So
+  // also ask the writer to seal it before its next write.
   if (at_limit) log.request_roll(file.id);
 
   // On a full disk, seal the file early so that it can be reclaimed. The writer is not asked to do that,
@@ -159,8 +159,9 @@ Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
   if (!done) return logs_.poison(std::move(done).error());
   logs_.mark_changed(log.id());
 
-  // Add the new file to the manifest (the files that recovery expects to find) now, so that a later write
-  // needs no free inode. If this fails, the writer adds the file.
+  // Add the new file to the manifest (the files that recovery expects to find) now. That takes an inode,
+  // which a full volume may lack at the next write. A failure is harmless, because the writer then adds the
+  // file.
   const FileKey next = log.active_key();
   log.set_tracked(logs_.manifest().add({&next, 1}).has_value());
   return true;
@@ -176,8 +177,8 @@ bool ReclamationImpl::plan_removal(Log& log) {
   log.set_tracked(false);
   logs_.mark_changed(log.id());
 
-  // Discard any earlier removal of this log that a write has cancelled: the checkpoint that it waited for may
-  // list the log.
+  // Drop any earlier, cancelled request to remove this log. It could take effect too early, after a
+  // checkpoint that still lists the log.
   std::erase_if(removals_, [&](const Removal& removal) { return removal.log == log.id(); });
   removals_.push_back({log.id(), host_.checkpoints_begun()});
   return true;
@@ -204,13 +205,13 @@ Result<bool> ReclamationImpl::finish_removal(const Removal& removal, IdleReport&
   {
     if (!log->log_lock().try_lock()) return false;
     const MutexLock log_lock(log->log_lock(), std::adopt_lock);
-    // A write to the log has cancelled its removal, so there is nothing left to do.
+    // If a write to the log has cancelled its removal, keep the log and report the request as finished.
     if (!log->removal_planned()) return true;
 
     if (auto done = rename_to_dead(*log); !done) {
-      // If the logs have failed, the rename succeeded but may not be durable. The removal is then not
-      // cancelled: a checkpoint would list the log again, and the next boot would fail if its directory is
-      // gone.
+      // If the error has disabled all writes, the log's directory was renamed but not synced. Fail without
+      // cancelling the removal: a checkpoint would otherwise list the log again, and the next boot would fail
+      // to find it.
       if (logs_.poisoned()) return done.error();
       logs_.shared().log.warn("log_removal_failed",
                               {{"log", removal.log.value}, {"error", done.error().what}});

@@ -149,16 +149,17 @@ class Inspection {
     const bool v2 = header.version == FileVersion::v2;
     const bool empty = file.bytes == kFileHeaderBytes;
     const bool lacks_first_seq = header.first_seq == kUnusedFirstSeq;
-    // A header that lacks its first entry index was either torn by a crash, or belongs to a file that was
-    // created in advance and never used. Only a used file is in the manifest.
+    // A header without a first entry index was either torn by a crash, or belongs to a spare file that was
+    // created in advance. If the manifest (the files that recovery expects) lacks the file, it never had a
+    // record and can be removed.
     if (lacks_first_seq && (empty || !v2) && newest && !listed(file.id)) {
       const auto used = in_manifest(file.id);
       if (!used) return used.error();
       if (!*used) return FileUse::blank;
     }
 
-    // The first entry index in a header is overwritten only while the file is empty, so only then can a crash
-    // have torn it.
+    // A crash can tear the header's first entry index only in an empty file, because the field is overwritten
+    // only then. In any other file an invalid value is damage.
     const bool may_be_torn = v2 && empty;
     if ((lacks_first_seq && !may_be_torn) || header.first_seq == 0)
       return header_damaged(file.id, v2 ? "first seq" : fmt::format("first seq {}", header.first_seq));
@@ -323,10 +324,9 @@ class Inspection {
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // Returns whether the unreadable bytes from `position` on can hold only entries after index `seq`, which is
-  // at least the checkpoint's index. For that, the records before them must reach the last entry that the
-  // checkpoint recorded for this log, and no valid record up to `seq` may follow. merge() notices missing
-  // entries after the checkpoint.
+  // Returns whether the unreadable bytes from `position` on held only entries after index `seq`, which is at
+  // least the checkpoint's index. That is so if the log's last checkpointed entry is not among them, and no
+  // valid record with an index up to `seq` follows. Missing entries after the checkpoint are left to merge().
   Result<bool> only_later_records(const FoundFile& file, disk::File& opened, std::uint64_t position,
                                   std::uint64_t seq) const {
     const auto tail = context_.durable.tails.find(image_.id);
@@ -338,10 +338,10 @@ class Inspection {
     return !earlier->has_value();
   }
 
-  // Returns whether unreadable bytes at the end of a sealed file are acceptable, because they are about to be
-  // truncated. That is so after a crash during a truncation, and if this replica may discard synced entries.
-  // In the first case `highest_seq` is raised, so that merge() still requires every entry before the
-  // truncation to be complete.
+  // Returns whether unreadable bytes at the end of a sealed file can be truncated instead of failing the
+  // boot. That is so if a crash interrupted a truncation that covers them, or if this replica may discard
+  // synced entries. In the first case the file counts as reaching the truncation point, so that the loss of
+  // an earlier entry is still reported as damage.
   Result<bool> accept_unreadable_end(FoundFile& file, const FoundFile& next, disk::File& opened,
                                      std::uint64_t position) {
     if (next.first_seq > context_.drop_from) {

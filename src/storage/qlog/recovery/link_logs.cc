@@ -13,9 +13,9 @@ Status link_required(disk::Disk& disk, const std::string& from, const std::strin
   return linked;
 }
 
-// Hard-links the files of one log that the checkpoint needs. Files after the last one in `listed` hold only
-// later entries, and are left out. Older files that are not in `listed` are linked if they still exist,
-// because only reclamation decides that they have no live records.
+// Hard-links the files of one log that the checkpoint needs, which are `listed`. Newer files hold only later
+// entries and are left out. An older, unlisted file was due for deletion, but is linked if it still exists,
+// because reclamation checks it again after a boot and may find live records.
 Status link_log_files(disk::Disk& disk, const std::string& from, const std::string& to, LogId log,
                       const std::vector<std::uint32_t>& listed) {
   if (auto made = disk.make_dirs(detail::log_directory(to, log)); !made) return made;
@@ -40,8 +40,8 @@ Status link_logs(disk::Disk& disk, const std::string& from, const std::string& t
   if (auto made = disk.make_dirs(to); !made) return made;
   for (const char* name : {"/LANES", "/SHARDS"})
     if (auto linked = link_required(disk, from + name, to + name); !linked) return linked;
-  // Logs that are about to be removed are not linked. So `to` needs the file REMOVED, which says that the
-  // history is incomplete, even if `from` has none yet.
+  // Always create the file REMOVED, which forbids a boot without a checkpoint. Logs that are about to be
+  // removed are not linked, so the linked logs may lack entries even if the source has no such file yet.
   if (const auto marker = disk.open(detail::removal_marker_path(to), disk::Open::create); !marker)
     return marker.error();
   for (const auto& [log, listed] : durable.files) {

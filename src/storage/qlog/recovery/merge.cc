@@ -83,7 +83,9 @@ Result<bool> complete(const Collected& all, Parts parts, const AppendsOf& append
   if (auto done = check_parts(parts, policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
   if (parts.size() < parts.front().copies) return false;
-  if (whole == nullptr) return true;  // only stubs were found; check_parts() has reported that as damage
+  // The full entry record is missing and only its checksums remain. check_parts() has reported that as
+  // damage, so count the entry as complete and let offline verification go on.
+  if (whole == nullptr) return true;
 
   const auto entry = read_entry(replay_of(*whole));
   if (!entry) return entry.error();
@@ -195,8 +197,8 @@ Status check_first_files(const std::vector<LogImage>& images, const DurableState
   for (const auto& image : images) {
     const auto missing = missing_file(image);
     if (!missing || image.highest_seq < merged.truncate_from) continue;
-    // A missing file that the manifest still expects was lost, and not unlinked by reclamation.
-    // report_synced_loss() reports it.
+    // Skip a missing file that the manifest (the files that recovery expects) still lists:
+    // report_synced_loss() reports it as lost, which is more precise.
     if (std::ranges::count(merged.lost_files, FileKey{image.id, *missing}) > 0) continue;
     auto done = policy.damage(
         {FindingKind::short_log, {}, {}},

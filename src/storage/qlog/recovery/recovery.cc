@@ -9,8 +9,9 @@
 // synced. The rule for the later entries is: keep them in order up to the first one that is incomplete, and
 // remove that entry and all later ones from every log. The caller replays the kept entries on the checkpoint.
 // An entry is complete if all of its parts and message records are present, with valid checksums. Each part
-// states how many parts the entry has, and the entry lists its message records. A complete entry may still be
-// only in the page cache, so what is kept is synced before it is replayed.
+// states how many parts the entry has, and the entry lists its message records. Indexes are consecutive, so
+// an entry with no surviving part shows as a gap before any later entry, and counts as incomplete. A complete
+// entry may still be only in the page cache, so what is kept is synced before it is replayed.
 //
 //   entry     10  |  11    12    13    14        The checkpoint includes 10. Entry 13 has two parts, but
 //   log A     10  |  11          13    14        only one is intact. 11 and 12 are replayed; 13 and 14
@@ -31,7 +32,8 @@
 //   was damaged after its sync.
 // - A file is sealed only when its entries are synced in all logs, and its header then records its length.
 // - The *manifest*, a list kept outside the logs, names the files that are newer than the checkpoint, so a
-//   file that has vanished is noticed.
+//   file that has vanished is noticed. The manifest is synced with the name of such a file before the first
+//   record is written to that file.
 //
 // With any such proof, open() fails, names the damage and has changed nothing. It never skips a bad record to
 // keep later entries, because those were planned on top of the lost one. Only a replica in a cluster may cut
@@ -183,8 +185,8 @@ class Recovery {
   // volume can start.
   Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts) {
     const Options& options = shared_->options;
-    // Even if no bytes are truncated, save `base`, the index and term of the last entry kept. Otherwise a
-    // repair would take the copy from an earlier recovery for the most recent loss.
+    // Even if no bytes are truncated, save the index and term of the last entry kept. A repair would
+    // otherwise mistake what an earlier recovery saved for the most recent loss.
     const Bytes base = base_of_cut(found);
     if ((cuts.empty() && base.empty()) || options.cut_directory.empty()) return {};
 
@@ -213,8 +215,8 @@ class Recovery {
     const auto cuts = find_cut_bytes(disk(), root(), found.images, found.merged.truncate_from);
     if (!cuts) return cuts.error();
 
-    // Entries can be lost although there are no bytes to truncate: the first entry index in a file's header
-    // shows that the entries before it were written.
+    // Check for lost entries that have left no bytes to truncate. A file's header names its first entry
+    // index, which proves that all earlier entries were written.
     const auto is_ahead = [&](const LogImage& image) {
       return image.highest_seq >= found.merged.truncate_from;
     };
@@ -319,8 +321,8 @@ class Recovery {
     if (auto done = disk().make_dirs(root()); !done) return done;
     if (auto done = disk().sync_dir(disk::parent_directory(root())); !done) return done;
 
-    // A temporary file may be gone already: recording a truncation reuses the temporary file of an earlier
-    // attempt.
+    // Remove leftover temporary files. One may be gone already, because this recovery may have reused its
+    // name to record a truncation.
     for (const auto& path : directory.leftovers)
       if (auto done = remove_if_exists(disk(), path); !done) return done;
     for (const auto& path : directory.dead)

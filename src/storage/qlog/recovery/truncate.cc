@@ -180,8 +180,9 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
-  // Sync even if nothing was truncated: the records that recovery found may exist only in the page cache. The
-  // header is changed only after this sync, because recovery accepts a torn header only in an empty file.
+  // Sync even if nothing was truncated: the records that recovery found may exist only in the page cache.
+  // This must precede the header update below, because a torn header is accepted only if the file is durably
+  // empty.
   if (auto done = file.sync(); !done) return done;
 
   const auto before = read_file_header(file);

@@ -64,7 +64,8 @@ class Filling {
       const bool has_slot = slot != hole_.indexed->end();
       const std::uint64_t limit = has_slot ? slot->position : hole_.end.value_or(UINT64_MAX);
 
-      // Skip a received record for which the local file has no space: this replica had already reclaimed it.
+      // Skip a received record, without failing the repair, if the local file's index leaves no place for it:
+      // this replica had already reclaimed that record.
       const bool has_place = record.is_part() ? position() + candidate.bytes.size() <= limit : has_slot;
       if (!has_place) return true;
       if (!record.is_part()) {

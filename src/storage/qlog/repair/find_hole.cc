@@ -34,8 +34,8 @@ class HoleSearch {
 
     const auto bounded = find_end();
     if (!bounded) return bounded.error();
-    // Nothing shows that committed records are missing, and the logs are not open, so leave the file to
-    // recovery.
+    // If nothing shows that committed records are missing and the logs are not open yet, report nothing to
+    // repair. The bytes may be a torn write, which recovery deals with.
     if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();
     if (!*bounded)
       return Error{Errc::busy, fmt::format("{} byte {}: the damaged records may not be committed yet",

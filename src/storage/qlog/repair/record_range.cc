@@ -48,7 +48,8 @@ class RangeReader {
     if (!marker) return marker.error();
     if (!done || finished_) return done;
 
-    // An active file has no recorded length, so records may be missing from its end without any trace.
+    // Assume that records are missing from the end of the file if it is shorter than when it was sealed, or
+    // if it is the active file, which has no recorded length to check.
     lost_ = lost_ || *size < header.sealed_bytes || (!next_first_seq && !known_empty);
     end_loss(next_first_seq ? *next_first_seq - 1 : UINT64_MAX);
     return {};

@@ -108,7 +108,8 @@ bool is_torn_file(BytesView bytes) {
   ByteReader reader(bytes.substr(kRowsAt));
   const auto rows = reader.le<std::uint64_t>();
   const auto files = reader.le<std::uint32_t>();
-  // If the header's checksum is wrong, its row and file counts cannot show that the file is too short.
+  // If the header's checksum is wrong, its counts cannot be trusted to show that the file is too short. Treat
+  // the file as damaged, and not as torn by a crash.
   if (xxh3_64(bytes.substr(0, kDirectoryChecksumAt)) !=
       load_le<std::uint64_t>(bytes.data() + kDirectoryChecksumAt))
     return false;
@@ -361,7 +362,7 @@ class CollectFindings final : public DamagePolicy {
         directories_(input.disk, input.directory, *this) {}
 
   Status damage(const DamageLocation& location, Error error) override {
-    // record() has already reported this undecodable entry.
+    // Skip an undecodable entry, so that it is not reported twice: record() has already done so.
     if (location.kind == FindingKind::invalid_entry) return {};
     Finding finding = finding_of(location, std::move(error.what));
     finding.boot = below_durable_ ? Boot::starts : Boot::refused;
@@ -405,8 +406,9 @@ class CollectFindings final : public DamagePolicy {
   void sealed_file(LogId log, const FoundFile& file, bool damaged) override {
     sort_records(index_);
     check_index(log, file, damaged);
-    // The multi-file index may describe records that are gone if this file is damaged, was rewritten by
-    // reclamation (it then has only message records), or has padding from a repair.
+    // Do not require an exact match with the index over many files if this file may have lost records since
+    // that was built: through damage, a rewrite by reclamation (which leaves only message records), or
+    // padding by a repair.
     directories_.file({.file_id = file.id, .records = index_, .all = !damaged && has_part_ && !has_padding_});
     reset_file_state();
   }
@@ -658,8 +660,8 @@ Result<VerifySummary> verify_logs(const VerifyInput& input, RecordReader& reader
 }
 
 Status check_content(const Record& record) {
-  // A Kafka batch has no transaction id hashes to compare, so it is validated without decoding any message
-  // for the loop below.
+  // Decode all messages, to compare their transaction ids with the stored hashes. A Kafka batch has no such
+  // hashes, so it is only validated.
   const auto decoded = decode_messages(record, {.end = record.batch ? 0 : record.count});
   if (!decoded) return decoded.error();
 

@@ -321,7 +321,8 @@ Status QueueLogsImpl::write_slice(std::span<LogBatch> batches) {
 
   run_each(runner_, batches, [](LogBatch& batch) { batch.written = batch.locked().write(batch.bytes); });
 
-  // A fatal error takes precedence over a full volume.
+  // If several writes failed, prefer any other error to "volume full", which the caller would treat as
+  // recoverable.
   Status worst;
   for (LogBatch& batch : batches)
     if (!batch.written && (worst || worst.error().code == Errc::full)) worst = batch.written;

@@ -302,9 +302,8 @@ std::uint64_t Log::zeros_due() const {
   INVARIANT(disk_bytes_ >= end, "log {} is written up to {} in a file of {} bytes", id_.value, end,
             disk_bytes_.load());
 
-  // Preallocate more zeros only when less than a quarter of the target amount (`run`) is left. With a fixed
-  // threshold and a small target, every write would extend the file, and preallocation exists to avoid
-  // changes of the file's length.
+  // Preallocate more zeros only when less than a quarter of the target amount (`run`) is left. Topping up
+  // after every write would change the file's length each time, which makes syncs slower.
   if (disk_bytes_ - end >= run / 4) return 0;
   const std::uint64_t to = std::min(end + run, options.segment_bytes);
   return to > disk_bytes_ ? to - disk_bytes_ : 0;
@@ -314,8 +313,9 @@ void Log::preallocate() {
   for (std::uint64_t due = zeros_due(); due > 0;) {
     const std::uint64_t size = std::min<std::uint64_t>(due, kZeros.size());
     if (!writing_->pwrite(disk_bytes_, {kZeros.data(), size})) {
-      // The zeros could not be written, which is harmless. If they cannot be truncated now either, count them
-      // in the file's size, so that trim() removes them before the file is sealed.
+      // Preallocation is only an optimisation, so ignore the failure and remove any zeros that were written.
+      // If that fails too, count them in the file's size, so that trim() removes them before the file is
+      // sealed.
       if (!writing_->truncate(disk_bytes_)) disk_bytes_ += size;
       return;
     }
@@ -361,8 +361,8 @@ Status Log::sync_written() {
 // indexes are reused, and a crash must not restore the old records alongside the new ones.
 Status Log::roll_back() {
   if (written_bytes_ == 0) {
-    // Nothing was written to this log. Do not open it: if descriptors ran out, failing here would needlessly
-    // stop the node.
+    // Nothing was written to this log, so there is nothing to roll back. Do not open the file: that could
+    // fail for lack of descriptors, and a failed rollback stops the node.
     writing_.reset();
     return {};
   }

@@ -306,7 +306,7 @@ Status FileChecker::walk_leaf(const Node& node, TreeKind kind, std::uint64_t pag
 // first key of its subtree. A bad one does not affect loading, but would send a later write to the wrong
 // page.
 bool FileChecker::separates(BytesView key, TreeKind kind) {
-  // The keys of LMDB's tree of free pages are integers and do not sort as bytes; see check_free_pages().
+  // Skip the order check in LMDB's tree of free pages, whose keys are integers and do not sort as bytes.
   if (kind == TreeKind::free_pages) return true;
   if (key <= last_key_ || key < lower_key_) return false;
   lower_key_.assign(key);

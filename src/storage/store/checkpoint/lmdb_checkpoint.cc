@@ -292,8 +292,8 @@ class TableScan {
 
 VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::size_t rows_max) {
   LmdbTable table(txn, name_of(from.keyspace));
-  // Compare the table's size with its recorded row count. `meta` is exempt, because its size includes the
-  // rows that describe the file, which are not recorded.
+  // Compare the table's number of rows with the count that the file records, to detect lost rows. The table
+  // `meta` is exempt, because the recorded count omits its rows that describe the file itself.
   if (from.keyspace != Keyspace::meta) require_row_count(txn, from.keyspace, table.size().rows);
 
   KeyOrderChecker order(from.after);
@@ -314,7 +314,9 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
 VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::size_t blocks_max) {
   const JournalRuns runs = read_runs(txn);
   const std::uint64_t first = runs.first_block();
-  below = std::min(below, runs.end_block());  // journal block numbers restart when the file is rewritten
+  // The position to resume at may lie past the journal's end, because block numbers restart when the
+  // checkpoint file is rewritten.
+  below = std::min(below, runs.end_block());
   LmdbTable journal(txn, kJournalTable);
   VerifyProgress out;
   for (; below > first && out.rows < blocks_max && txn.ok(); --below, ++out.rows) {

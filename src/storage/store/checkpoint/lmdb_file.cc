@@ -179,7 +179,7 @@ Status LmdbFile::open() {
   map_bytes_ = rounded_map(policy_.grows && used > policy_.bytes / 2 ? used * 4 : policy_.bytes);
   if (auto opened = open_env(); !opened) return opened;
 
-  // LMDB syncs the file but not its directory entry.
+  // Sync the directory, which LMDB does not do. A failure matters only if the file has just been created.
   if (auto synced = sync_directory(directory_); !*exists && !synced) return synced;
   update_usage();
   return {};
@@ -278,7 +278,8 @@ void LmdbFile::run(LmdbTxn& txn, unsigned flags, Body body) {
 void LmdbFile::commit(LmdbTxn& txn) {
   const bool low_space = volume_nearly_full(directory_);
   int code = mdb_txn_commit(txn.raw_);
-  // A full volume first causes a short write, which LMDB reports as EIO.
+  // LMDB reports the short write on a full volume as EIO. Turn that into ENOSPC if space is low, so that it
+  // is not taken for a disk failure.
   if (code == EIO && (low_space || volume_nearly_full(directory_))) code = ENOSPC;
   if (txn.check(code, "committing to")) update_usage();
 }

@@ -108,7 +108,8 @@ class RowChecker final : public detail::LmdbVisitor {
     while (journal_.merge().row() != nullptr) pass_journal_row();
     add_journal(journal_.merge().status());
     check_format();
-    // Row counts cannot match if a corrupt page was skipped.
+    // If a corrupt page was skipped, do not check the row counts: the mismatch would only repeat that
+    // finding.
     if (pages_damaged_) return;
     add_journal(journal_.check_count(numbers_[Bytes(kMetaStoreFormat)]));
     for (const Keyspace keyspace : kKeyspaces) check_count(keyspace);

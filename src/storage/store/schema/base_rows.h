@@ -36,8 +36,8 @@ struct BaseRow {
   std::int64_t cleaned_at = 0;  // when the log cleaner last finished compacting the partition
   // Records created before this time were erased on request, and are hidden from readers.
   std::int64_t erased_before = 0;
-  // If compaction has stopped inside one push's messages, the size of all of them, which still counts in full
-  // in the partition's retained bytes.
+  // If compaction has stopped in the middle of one push's messages, the size of that whole push, which still
+  // counts in the partition's retained bytes.
   std::int64_t cut_bytes = 0;
   // The records that compaction has kept. It may include some that `start` or `erased_before` hide from
   // readers.

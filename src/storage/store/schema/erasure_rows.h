@@ -82,8 +82,8 @@ struct ErasureRow {
   // data.
   bool derived_kept = false;
 
-  // Returns when the erasure was first requested. If it is repeated after a restore from backup, its cutoff
-  // time `before` may be later, but only to cover messages that were derived from erased data.
+  // Returns when the erasure was first requested. That is its cutoff time `before`, unless the erasure was
+  // repeated after a restore from backup, which can move the cutoff forward.
   std::int64_t requested_at() const { return repeats != 0 ? repeats : before; }
   ErasureStage stage() const {
     if (!files_purged || lake.running()) return ErasureStage::running;

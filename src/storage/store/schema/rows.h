@@ -158,8 +158,8 @@ struct QueueRow {
   bool read_beyond_retention = false;
   // Messages older than this time were purged from the queue, so their copies in S3 are not read.
   std::int64_t purged_before = 0;
-  // All messages that retention removed from the log under the queue's earlier options are older than this
-  // time.
+  // Messages that retention removed under the queue's earlier options are older than this time. It bounds the
+  // times to search in S3, even if retention has been lengthened since.
   std::int64_t removed_before = 0;
   // The most messages and bytes that each partition retains; 0 = no limit. Added in row version 6.
   std::int64_t retention_messages = 0, retention_bytes = 0;

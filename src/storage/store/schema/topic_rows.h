@@ -157,7 +157,9 @@ struct TransactorRow {
   // At this time an open Kafka transaction is aborted or, if none is open, the transactional id is deleted.
   std::int64_t expires_at = 0;
   Producer producer = {};
-  std::optional<Producer> previous = {};  // the client's producer id and epoch before the epoch was raised
+  // The producer id and epoch before the epoch was last raised. It identifies a client that has missed the
+  // change, which must not be fenced.
+  std::optional<Producer> previous = {};
   std::int32_t timeout_ms = 0;
   TransactorState state = TransactorState::idle;
   StagedTotals staged = {};

@@ -252,8 +252,8 @@ void Block::begin(BytesView prefix, std::size_t capacity) {
 }
 
 void Block::append_moved(const Block& other, std::size_t from, std::size_t to) {
-  // The shared key prefix of one of the two blocks starts with that of the other, so the shorter is common to
-  // both.
+  // Each block stores its keys without their common prefix, and one block's prefix extends the other's. Each
+  // moved key therefore gains or loses the bytes by which the two prefixes differ.
   const std::size_t same = std::min(prefix_bytes_, other.prefix_bytes_);
   const BytesView lead = other.prefix().substr(same);
   const std::size_t skip = prefix_bytes_ - same;

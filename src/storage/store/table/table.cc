@@ -364,8 +364,8 @@ std::optional<Table::RowRef> Table::take_changed(BytesView key) {
 
   Block& block = blocks_.block(blocks_.find(key));
   const auto position = block.find(key);
-  // If the row is missing, or not marked as changed before the checkpoint began, it did not exist at that
-  // moment: it had been erased, and was at most inserted again later.
+  // Report the row as deleted unless it is marked as changed before the checkpoint began. A row without that
+  // mark was erased before the checkpoint began, and inserted again only afterwards.
   if (!position.exact || block.mark_at(position.index) == Mark::clean ||
       block.mark_at(position.index) == generation_)
     return std::nullopt;

@@ -126,8 +126,8 @@ void recount_group(View& view, const Group& group) {
 
 void count_staged(BacklogCounters& counters, const Queue& queue, std::int64_t producer_id,
                   const StagedRow& row, int sign) {
-  // The records were written to an earlier, deleted topic of this name, so their transaction never commits
-  // them.
+  // Do not count records that were written to an earlier, deleted topic of this name: their transaction never
+  // commits them.
   if (row.topic_id != queue.row->uuid) return;
   std::int64_t& records = counters.staged[producer_id];
   for (const StagedAppend& append : row.appends)
@@ -158,9 +158,9 @@ void BacklogUpdate::add(BacklogCounters& counters, int sign) const {
     counters.unregistered.messages += sign * unregistered_backlog(view_, pid_, *partition, counters);
 }
 
-// Writes the queue's updated backlog counts. Counts that are still being built are written even if unchanged,
-// so that the planner's overlay gets its own copy: the store continues counting in the background, and might
-// count this partition as it was before the planned change.
+// Writes the queue's updated backlog counts. Incomplete counts are written even if unchanged, so that the
+// planner's view of unapplied changes keeps its own copy. Otherwise it would see the store's background
+// counting add this partition as it was before the unapplied change.
 void BacklogUpdate::finish() {
   add(*counters_, 1);
   if (*counters_ != *view_.backlog_counters(queue_) || counters_->counted_end() != kPidEnd)

@@ -50,7 +50,7 @@ Hold hold_of(const Queue* queue) {
 }
 
 bool changes_partition_rates(const Queue* before, const Queue& after) {
-  // A queue without planned changes is compared with itself, which is the usual case for a pop.
+  // Shortcut for the usual case: if no unapplied log entry has changed the queue, both are the same object.
   if (before == &after) return false;
   static const QueueRow kNoLimits;
   const QueueRow& old = before != nullptr && before->row ? *before->row : kNoLimits;
@@ -62,8 +62,8 @@ bool changes_partition_rates(const Queue* before, const Queue& after) {
          std::ranges::any_of(old.group_limits, differs) || std::ranges::any_of(row.group_limits, differs);
 }
 
-// Returns the offset at which a group without a cursor starts, or the first readable offset if the start may
-// be among the old appends whose metadata was evicted from memory.
+// Returns the offset at which a group without a cursor starts. If that cannot be told because the timestamps
+// of old messages were evicted from memory, returns the first readable offset, which is a lower bound.
 std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& partition, const GroupRow& group) {
   const std::int64_t oldest = std::max(partition.log_start, partition.rows_start);
   const auto found = bisect_appends(view, pid, partition, oldest, subscription_start_us(group));

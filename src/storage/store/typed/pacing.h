@@ -47,7 +47,8 @@ struct Allowance {
   DeliveryLimits limits = {};
   std::uint64_t partitions = RateBucket::kUnlimited, messages = RateBucket::kUnlimited;
   RateBucket rate = {};  // the token bucket of the consumer group's rate limit
-  // The limit that blocks the group. Set if it may claim no partition or no message, even if none is waiting.
+  // The rate or concurrency limit that keeps the group from claiming anything, if any. It is set whether or
+  // not messages are waiting.
   Throttle throttle = {};
 };
 

@@ -139,8 +139,8 @@ std::int64_t charged_partition_bytes(std::string_view name);
 inline constexpr std::int64_t kReadyEntryBytes = 24;
 std::int64_t charged_bytes(const QueueCounters& counters);
 
-// Returns whether a cursor has no lease or retry state, as one that has caught up: only a position, its last
-// released lease and the timestamp of its rate limit.
+// Returns whether a cursor has no lease or retry state, which is usual once its group has caught up. It may
+// still have a position, its last acknowledged lease and the state of its rate limit.
 bool is_idle(const CursorRow& cursor);
 
 }  // namespace queen::store

@@ -129,8 +129,8 @@ struct RowLoader {
                            .row = std::nullopt});
   }
 
-  // Returns the named group, creating it if needed. The queue `id` does not exist for a cursor that a deleted
-  // partition has left behind.
+  // Returns the named group of queue `id`, creating it if needed. The queue may be missing, because the
+  // cursors of a deleted partition remain until garbage collection.
   GroupSlot& group_named(QueueId id, const std::string& name) {
     if (const Group* found = tables.find_group(id, name)) return *rows.group(found->id);
     const Queue* queue = tables.queue(id);

@@ -314,8 +314,8 @@ LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
   const auto is_live = [&](const std::optional<CursorRow>& row) {
     return row && row->worker && row->lease_expires > now_us;
   };
-  // Add the cost of the store's count of leases to the measure of work: the number of live or of expired
-  // leases, whichever is lower.
+  // Add what the store's count has cost to the planner's measure of work. The store visits about as many
+  // leases as are live or expired, whichever is fewer.
   operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);
 
   rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
@@ -466,8 +466,8 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
   const auto count = static_cast<std::int64_t>(cursor_count(group));
   rows_->cursor_counts.write(group.value, epoch_) = count - 1;
   rows_->cursors.write({pid.value, group.value}, epoch_).reset();
-  // Record the partition as changed directly. touch() would skip a deleted partition, but live_leases() still
-  // counts its cursors and must see that this one is erased.
+  // Mark the partition as changed without touch(), which ignores deleted partitions. live_leases() counts
+  // their cursors too, and notices the erasure only in a marked partition.
   rows_->touched.write({this->group(group)->queue.value, pid.value}, epoch_);
 }
 

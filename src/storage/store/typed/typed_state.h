@@ -107,8 +107,8 @@ struct QueueSlot {
   std::optional<BacklogCounters> backlog;
 };
 
-// A cursor in memory. Nearly all cursors have no lease or retry state (see is_idle()), so only the fields
-// that those use are inline. The others are in `active`.
+// A cursor in memory. Only the fields of a cursor without a lease or retry state are inline, because nearly
+// all cursors are like that (see is_idle()). The other fields are in `active`.
 struct CursorSlot {
   GroupSlot* owner = nullptr;
   std::int64_t committed = -1, created_at = 0, rate_empty_at = 0;

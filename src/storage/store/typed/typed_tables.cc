@@ -167,7 +167,8 @@ std::optional<CursorRow> TypedTables::cursor(Pid pid, GroupId group) const {
   const CursorSlot* found = slot != nullptr ? typed_->rows.cursor(*slot, group) : nullptr;
   if (found == nullptr) return std::nullopt;
   verify_read(*typed_, pid, *found);
-  // The optional converts a LazyRow directly into its own storage, which saves moving the large CursorRow.
+  // Converting from this helper builds the large CursorRow directly inside the returned optional, without a
+  // move.
   struct LazyRow {
     const CursorSlot& slot;
     operator CursorRow() const { return slot.row(); }  // NOLINT(google-explicit-constructor)
@@ -443,8 +444,8 @@ bool TypedTables::continue_indexing() {
 
   const auto next = state.unindexed.upper_bound(state.indexed_last);
   const QueueId id = state.indexed_last = next != state.unindexed.end() ? *next : *state.unindexed.begin();
-  // The queue is inserted again below if its indexes of poppable partitions or its backlog count stay
-  // incomplete.
+  // Take the queue off the list of those with incomplete indexes or backlog counts. It is put back below if
+  // this step does not finish them.
   state.unindexed.erase(id);
 
   QueueSlot& slot = *state.rows.queue(id);

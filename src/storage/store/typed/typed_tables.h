@@ -71,9 +71,9 @@ class TypedTables : public View {
   // Returns whether some derived indexes have yet to be built or freed by continue_indexing().
   bool indexing() const;
   // Does one bounded step (see index_step()) of building incomplete indexes of poppable partitions and
-  // backlog counts. Changes no row. Returns true if it has completed a queue that has a maxSize. The
-  // planner's overlay keeps its own incomplete copy of that queue's counts until its changes to the queue are
-  // pruned.
+  // backlog counts. Changes no row. Returns true if it has completed a queue that has a maxSize. The caller
+  // must then let all planned log entries be applied, because the planner may hold an incomplete copy of the
+  // counts until then.
   bool continue_indexing();
 
   // Prefetches up to kPrefetchedMax partitions, with their first cursors and last appends, into the CPU
