@@ -53,8 +53,8 @@ struct Bounds {
   // The larger limit that replaces `evicted_rows` while the eviction of append rows from memory does not keep
   // up with the pushes.
   Bound<std::uint32_t> evicted_rows_behind{16'384, AtLeast{1}};
-  // While the deduplication index collects transaction ids, it releases the store's lock after this many ids
-  // and the rest of their append.
+  // While the deduplication index collects transaction ids, it releases the store's lock at the end of the
+  // first appended batch that brings it to this many ids.
   Bound<std::size_t> indexed_ids{1'024, AtLeast{1}};
   // The most temporary files that are open while a new file of the deduplication index is sorted. At this
   // number they are merged into one.

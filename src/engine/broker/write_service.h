@@ -88,8 +88,8 @@ class WriteService {
   virtual Task<RequestResult<PushResponse>> push(machine::Command command) = 0;
 
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
-  // response with empty `parts` means that there were none. A lease ends before a message that cannot be read
-  // or does not fit the memory budget for responses.
+  // response with empty `parts` means that there were none. If a message cannot be read or does not fit the
+  // memory budget for responses, only the messages before it in its partition stay leased and are returned.
   virtual Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait,
                                                std::int64_t deadline_mono_us, PopClient client) = 0;
   // Releases the leases of a response that was not delivered. The delivery attempt is not counted.

@@ -83,7 +83,8 @@ class GroupRestore {
       return std::move(applied).error();
 
     store::kFlags.put(*storage_.store, machine::kRestoredAtFlag, store::encode_i64_row(entry.now_us));
-    // A stopped executor suffices, because Checkpointer::finish() works on the calling thread.
+    // The Checkpointer needs executors, but stopped ones suffice: finish() writes the checkpoint on the
+    // calling thread.
     ThreadExecutor stopped("queen-restore", parts_.clock);
     stopped.stop();
     Checkpointer checkpointer(*storage_.store, *storage_.checkpoint, *storage_.logs, stopped, stopped,

@@ -16,7 +16,7 @@ namespace queen::broker {
 class Pipeline;
 struct ReplicaContext;
 
-// Thread-safe.
+// Creates the snapshots of one replica for backups. Thread-safe.
 class SnapshotSource {
  public:
   // The referenced objects must outlive the source.

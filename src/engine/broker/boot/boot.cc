@@ -225,8 +225,9 @@ Status load_store(const Settings& settings, OpenedStorage& opened, Clock& clock,
   return {};
 }
 
-// Records the logs' layout (the numbers of shards and lanes) in a row of the store, and so in the next
-// checkpoint. The files that record the layout have no checksum, so later boots check them against this row.
+// Records in a row of the store how queues and partitions are spread over logs (the numbers of shards and
+// lanes). The files that also hold these numbers have no checksum, so later boots check them against this
+// row.
 void record_layout(OpenedStorage& opened) {
   if (opened.durable.layout) return;
   const auto& layout = opened.logs->layout();

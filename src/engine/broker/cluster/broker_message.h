@@ -62,8 +62,8 @@ BOOST_DESCRIBE_STRUCT(CallResponse, (), (id, served, body))
 using BrokerMessage =
     std::variant<ForwardedCommand, ForwardQuery, ForwardOutcome, ForwardError, CallRequest, CallResponse>;
 
-// A final BytesView field extends to the end of the message, so the caller may leave it empty and append to
-// the result instead.
+// If a message's last field is a BytesView, it is encoded without a length. To save a copy, the caller can
+// leave that field empty and append its bytes to the result.
 Bytes encode_broker_message(const BrokerMessage& message);
 // The result points into `bytes`. Errors: invalid.
 Result<BrokerMessage> decode_broker_message(BytesView bytes);

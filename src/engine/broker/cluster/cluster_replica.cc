@@ -58,7 +58,8 @@ Status ClusterReplica::on_message(NodeId from, BytesView bytes) {
   return {};
 }
 
-// A short election does not make a node unready: its clients only wait a little longer.
+// Fills in the cluster's part of the health report. The node stays ready during a short election, because its
+// clients' requests are then only delayed.
 void ClusterReplica::describe(Health& health) const {
   replica::ClusterStatus& status = health.cluster.emplace(sequencer_.cluster()->status());
   const Settings& settings = context_.settings;

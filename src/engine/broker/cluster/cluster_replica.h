@@ -14,8 +14,8 @@ namespace queen::broker {
 // Thread-safe once the sequencer has been started with replicator_factory().
 class ClusterReplica final : public ClusterService {
  public:
-  // `admit_here` submits to `sequencer` under admission control. The referenced objects must outlive this
-  // one.
+  // `admit_here` submits a command to `sequencer` once admission control lets it in. The referenced objects
+  // must outlive this one.
   ClusterReplica(const ReplicaContext& context, Sequencer& sequencer, Checkpointer& checkpointer,
                  const DiskLimit& disk_limit, std::function<void(Pending)> admit_here);
 

@@ -11,9 +11,9 @@
 
 namespace queen::broker {
 
-// Receives the commands that other nodes forward to the leader. A command, or a query about one, is ignored
-// unless this node leads in the term that it names. In any other term this node cannot know whether the
-// command was planned, and the sender learns that from the log. Thread-safe.
+// Receives the commands that other nodes forward to the leader, and their queries about them. Each names a
+// Raft term, and is ignored unless this node leads in that term. For any other term this node cannot know
+// whether the command entered the log; the sender finds that out as it applies the log. Thread-safe.
 class CommandIntake {
  public:
   // `admit` submits to this node's sequencer. The referenced objects must outlive the intake.
@@ -27,8 +27,8 @@ class CommandIntake {
  private:
   enum class Attempt : std::uint8_t {
     may_commit,
-    // The forwarded command changed nothing. This includes a command that its sender asked about before it
-    // arrived, which is refused if it still arrives.
+    // The forwarded command changed nothing. A command also gets this state if its sender's query about it
+    // arrives first. The sender is told that it was lost, so it is refused if it arrives later.
     no_effect,
   };
   struct Session {

@@ -103,8 +103,8 @@ bool CommandRouter::superseded(const Call& call) const {
 }
 
 void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
-  // The callback shares ownership of the command, because the sequencer moves the command back into `kept`
-  // after planning, and the call may have timed out and been destroyed by then.
+  // The sequencer moves the command back into `*kept` when it is done with it, for a retry. `call` may have
+  // timed out and been destroyed by then, so the callback keeps that object alive.
   auto done = [this, sequence, kept = call.command](RequestResult<machine::Outcome> result) {
     if (!result && result.error().code == ErrorCode::not_leader)
       return on_failed_attempt(sequence, result.error());
@@ -124,8 +124,9 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
       if (batch.times && machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
 
-  // Below data version kKvWriterVersion, the `by_broker` flag of a KV command is not sent to the leader. It
-  // is cleared only during the encoding, because a later attempt may run on this node.
+  // Below data version kKvWriterVersion, the leader may be too old to know the `by_broker` flag of a KV
+  // command, so the flag is not sent. It is restored after the encoding, because a retry may run on this
+  // node.
   auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
   const bool hides_mark = kv != nullptr && kv->by_broker &&
                           machine::detail::data_version(context_.store.read()) < machine::kKvWriterVersion;
@@ -258,8 +259,9 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
 
   const auto status = sequencer_.cluster()->status();
   using enum replica::Problem;
-  // These problems need the operator or a long time, so commands that wait for a leader fail at once. They
-  // keep waiting through the other problems, which can end at any moment, such as when another node starts.
+  // This node's problems listed here last long or need the operator, so commands fail at once instead of
+  // waiting for a leader. Other problems can end at any moment, such as when another node starts, so commands
+  // keep waiting.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
       status.problem == other_cluster || status.problem == disk_full)
     return RequestError{ErrorCode::no_leader, status.problem_text};
@@ -322,8 +324,9 @@ void CommandRouter::drain() {
   give_up_us_ = std::min(give_up_us_, context_.clock.mono_us() + kDrainWithoutLeaderUs);
 }
 
-// Waits up to kRouterStopUs for the commands in progress. run_until() checks its condition only after a task
-// of the apply thread, and tick() keeps providing such tasks while commands remain.
+// Waits up to kRouterStopUs for the commands in progress, and fails the rest. run_until() checks the timeout
+// only after each task of the apply thread; tick() runs there periodically while commands remain, so the wait
+// does end.
 void CommandRouter::stop() {
   const std::int64_t until = context_.clock.mono_us() + kRouterStopUs;
   context_.threads.apply->run_until([this, until] {

@@ -113,8 +113,9 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
   const query::ColdLog log(context.logs, context.settings.bounds.reads);
   DeadLetterCopies copies(context, ack);
   for (const machine::ColdRead& lookup : std::exchange(lookups, {})) {
-    // If the planner asks for copies of messages for dead letters, they are read here even if this node still
-    // has their transaction ids, because the leader may be ahead of this node and have forgotten them.
+    // A range whose transaction ids this node still keeps is left to the caller, unless the planner needs
+    // copies of its messages for dead letters. The leader may be ahead of this node, and have dropped those
+    // ids already.
     const LookupStart start = lookup_start(context.store, lookup);
     if (!start.forgotten && !lookup.wants_copies()) {
       lookups.push_back(lookup);
@@ -125,8 +126,9 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
     if (!in_log) return RequestError{ErrorCode::internal, in_log.error().what};
     if (lookup.wants_copies()) ack.cold.set_copied(lookup);
     if (!*in_log) {
-      // The log lacks the messages, so they were leased from the lake. If the queue is no longer read from
-      // the lake, tell the planner that it will get no copies of them for dead letters.
+      // The log lacks the messages, so leave the range to be read from the lake. If the queue is no longer
+      // read from the lake, tell the planner that the messages are gone and cannot be copied into dead
+      // letters.
       if (lookup.wants_copies() && !start.readable) ack.cold.set_history_start(lookup.pid, lookup.to + 1);
       lookups.push_back(lookup);
       continue;

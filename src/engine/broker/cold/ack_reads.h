@@ -42,10 +42,10 @@ class DeadLetterCopies {
 RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_view tenant, bool encrypts,
                                     const query::Message& message);
 
-// Reads from the log those offset ranges in `lookups` for which `ack` needs copies of the messages, or which
-// are past retention and kept only by a lease (below txns_start). The other ranges, and those that the log
-// lacks, stay in `lookups`, so the lake is asked only for what it alone has. Blocks on the disk. Errors:
-// internal (the log cannot be read), encryption_key_missing.
+// Reads from the log the offset ranges in `lookups` whose messages `ack` must copy into dead letters, or
+// which are past retention and kept only by a lease. Leaves in `lookups` the other ranges and those that the
+// log lacks, for the caller to read. Blocks on the disk. Errors: internal (the log cannot be read),
+// encryption_key_missing.
 RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups);
 

@@ -10,8 +10,8 @@ namespace {
 using machine::ColdData;
 using machine::ColdRead;
 
-// Records consecutive messages from the lake in `facts` as if they were one append, for the planner. Skips
-// the messages that `facts` has from an earlier read.
+// Adds messages read from the lake to `facts`, the data that a command brings to the planner. Consecutive
+// messages are recorded as one append. Skips the messages that `facts` already has.
 void add_lake_appends(ColdData& facts, Pid pid, std::span<const query::Message> messages) {
   machine::ColdAppend* append = nullptr;
   for (const query::Message& message : messages) {
@@ -85,8 +85,9 @@ Task<RequestResult<void>> ColdLake::serve(machine::PopCommand& pop, const machin
   // command would otherwise grow with every attempt.
   pop.cold.appends.clear();
   std::erase_if(pop.cold.covered, [](const ColdData::Range& range) { return range.from <= range.to; });
-  // The ranges that remain in `covered` are empty, and each marks a partition that could not be read. Keep
-  // only the newest of them, since the planner continues after the last such partition.
+  // Each range left in `covered` is an empty one that marks a partition whose read failed. To bound the
+  // command's size, keep only the newest marks: the planner resumes its search after the partition marked
+  // last.
   constexpr std::ptrdiff_t kUnreadableMax = 128;
   if (auto& marks = pop.cold.covered; std::ssize(marks) > kUnreadableMax)
     marks.erase(marks.begin(), marks.end() - kUnreadableMax);
@@ -135,9 +136,9 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
   co_return out;
 }
 
-// Finds the next partitions after `expired` that the pop would try and whose messages have all expired from
-// the lake too, and marks them so that the planner skips them all at once. Such partitions tend to be
-// neighbours, and each attempt of the pop writes a log entry.
+// Finds the partitions after `expired` that the pop would try next and whose messages have expired even from
+// the lake, and marks them for the planner to skip. Such partitions tend to be neighbours, and skipping them
+// one at a time would cost a log entry each.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const query::PartitionHistory& expired) {
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
     const auto view = context_.store.read();
@@ -201,7 +202,8 @@ Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, query
   co_return RequestResult<void>();
 }
 
-// If the lake cannot be read, the ack's items keep the results that the planner gave them.
+// If the lake cannot be read, the ack as a whole does not fail. The items that were to be searched for stay
+// marked as failed.
 Task<void> ColdLake::look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome) {
   for (machine::AckOutcome::LookBack& search : outcome.look_back) {
     ColdRead& range = search.range;

@@ -34,8 +34,9 @@ class ColdLake {
   // offset by time.
   Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
 
-  // Searches the lake for the messages that an ack names and that may have been acknowledged before, and
-  // corrects `outcome` for those it finds. Starts and ends on the broker's reader threads.
+  // Searches the lake for the messages of an ack that the planner failed because their transaction ids are
+  // not in memory. A message found there was acknowledged before, so its item in `outcome` becomes a success.
+  // Starts and ends on the broker's reader threads.
   Task<void> look_back(const machine::AckCommand& ack, machine::AckOutcome& outcome);
 
   // read_claims() reads from the lake the leased offset ranges that start below the first offset in the log.

@@ -12,9 +12,9 @@ namespace {
 
 using machine::AckCommand;
 
-// Returns the size of `acks` that is checked against the size limit of a log entry. For an ack of a single
-// message, only its error text counts. The message was accepted by a push, perhaps under a higher limit, and
-// would block its partition if it could not become a dead letter.
+// Returns the size of `acks` that is checked against the size limit of a log entry. An ack of a single
+// message counts only its error text, not the copy of the message for a dead letter. The message may have
+// been pushed under a higher limit, and would block its partition if it could not become a dead letter.
 std::uint64_t limited_bytes(std::span<const AckCommand> acks) {
   if (acks.size() == 1 && acks.front().items.size() == 1) {
     const auto& error = acks.front().items.front().error;

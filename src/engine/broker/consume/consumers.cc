@@ -102,9 +102,9 @@ void Consumers::leave(Entry* entry, const store::LeaseId& lease, std::uint64_t m
   entry->leases.push_back(lease);
 }
 
-// Removes the ended leases from a consumer's record, by looking each one up in the store. Acks cannot remove
-// them, because an ack may go to another node. Half of the vector is left free, so a pop causes two lookups
-// on average. An expired lease stays until its partition is leased again, and so shows which consumer let it
+// Removes from a consumer's record the leases that are no longer in the store. This cannot be done at the
+// ack, which may go to another node. Half of the vector is left free, so the cost averages two store lookups
+// per pop. An expired lease stays until its partition is leased again, and so shows which consumer let it
 // expire.
 void Consumers::drop_ended_leases(Entry& entry) const {
   auto& leases = entry.leases;

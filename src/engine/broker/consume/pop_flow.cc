@@ -17,8 +17,9 @@ namespace {
 using machine::PopCommand;
 using machine::PopOutcome;
 constexpr std::int64_t kWakeStepUs = 100'000;
-// A waiting pop tries again this long after the time at which it expects a message. The margin is smaller if
-// its group has a rate limit, because with a burst of 1 any delay lowers the rate that the group reaches.
+// A waiting pop tries again this long after the time at which it expects a message, so that it is not too
+// early. A group with a rate limit gets the smaller margin: if its burst is 1, every delay lowers its
+// throughput.
 constexpr std::int64_t kMarginUs = 1000, kPacedMarginUs = 20;
 // An estimate of the bytes that a response needs for each message, besides its payload, transaction id,
 // partition and group.
@@ -138,8 +139,8 @@ struct ClaimReader {
     const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
 
-    // If reading the messages from the lake has failed, try this node: a dead letter that is being
-    // redelivered is in the log, or has a stored copy.
+    // Use the messages from the lake if that read succeeded, and otherwise read from this node. Even after a
+    // failure of the lake that can succeed, because the node keeps dead letters that are being redelivered.
     const auto lake_read = from_lake.find(claim.pid);
     const bool asked_lake = lake_read != from_lake.end();
     const bool in_lake = asked_lake && lake_read->second;
@@ -148,8 +149,8 @@ struct ClaimReader {
     else
       read_locally(claim, last, left, out);
 
-    // The reads above limited the messages by their stored size. Allow twice that size in JSON, which leaves
-    // room for base64.
+    // The reads above took about `left` bytes of stored messages, which can be far larger as JSON. Drop the
+    // messages beyond twice that size, a factor that leaves room for base64.
     const std::uint64_t read_bytes = out.shorten_to(2 * left);
     part.over_budget =
         (!claim.exhausted && !responses.admits(read_bytes)) || (in_lake && out.messages.empty());
@@ -222,15 +223,15 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
 }
 
 // Returns whether a long poll should wait before its first attempt to lease messages. If no partition is
-// ready and other pops of its group are waiting, the attempt would most likely find nothing. The pop waits
-// for kWakeStepUs at most, because only the planner may decide that a response is empty.
+// ready and other pops of its group are waiting, the attempt would most likely find nothing. This is only a
+// guess from the local store, so the pop makes the attempt after kWakeStepUs at the latest.
 bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - context_.clock.mono_us() > 10 * kWakeStepUs;
   if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
   const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
-  // If the group has a rate or concurrency limit, the pop tries to lease first, to learn when the limit ends.
-  // Waiting without that time, it could become the group's oldest waiting pop and delay the others, which
-  // have no timers.
+  // A pop whose group has a rate or concurrency limit never skips its first attempt, which tells it when to
+  // retry. Only the oldest waiting pop of such a group has a retry timer, so if that pop did not know the
+  // time, all the others would be delayed.
   return ready.count == 0 && !ready.paced;
 }
 
@@ -243,9 +244,9 @@ bool PopFlow::may_claim_after(const PopCall& pop, PopWake why) const {
   return why != PopWake::interrupted && why != PopWake::refused && may_claim(pop);
 }
 
-// Returns whether a long poll that has leased nothing should wait. If its group has a rate or concurrency
-// limit, it goes to wait_for_messages() even if its time is up, because that wakes the group's next waiting
-// pop to take over the retry timer.
+// Returns whether a long poll that has leased nothing should call wait_for_messages(). If its group has a
+// rate or concurrency limit, it does so even when its time is up: the pop may have held the group's only
+// retry timer, and that call wakes the next waiting pop to set a new one.
 bool PopFlow::should_park(const PopCall& pop, const PopOutcome& outcome) const {
   return may_claim(pop) || outcome.paced;
 }
@@ -273,8 +274,8 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
 
     auto& body = std::get<PopCommand>(command.body);
     auto& outcome = std::get<PopOutcome>(result->body);
-    // The planner still asks for rows that were evicted from memory, which means that the pop gave up before
-    // it could lease anything.
+    // The pop timed out or was cancelled while the planner still needed data from disk, so nothing was
+    // leased. Respond with no messages, and let another waiting pop try.
     if (!outcome.cold_reads.empty()) {
       pass_wake_on(pop);
       co_return empty_response(outcome);
@@ -472,14 +473,15 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   if (std::ranges::any_of(response.parts, is_exhausted)) {
     const auto acked = co_await dead_letter_exhausted(pop, body, response);
     std::erase_if(response.parts, is_exhausted);
-    // If dead-lettering failed, the partition stays leased. A pop of several queues (by namespace or task)
-    // can therefore try again and reach its other queues; any other pop reports the error.
+    // If dead-lettering failed and there is nothing else to deliver, the pop fails. A pop of several queues
+    // (by namespace or task) tries again instead: the failed partition is still leased, so the retry skips
+    // it.
     if (response.parts.empty() && !acked && !body.labels) co_return acked.error();
     if (response.parts.empty() && may_claim(pop)) co_return std::nullopt;
   }
 
-  // Release the messages if the client has gone. That is possible even with commit_on_delivery, because until
-  // the command below they are only leased.
+  // If the client has gone, release its messages for redelivery. This works even for a pop that commits on
+  // delivery, because the messages are only leased until the command below commits them.
   if (pop.client.cancelled.stop_requested()) {
     release(pop.name.tenant, pop.group, body.lease_id, response);
     response.parts.clear();
@@ -496,7 +498,8 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
     co_return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
 
   if (const auto* released = std::get_if<machine::ReleaseOutcome>(&trimmed->body)) {
-    // These leases expired during the read, and another consumer may hold the messages now.
+    // Drop from the response the partitions whose lease expired during the read, because another consumer may
+    // hold their messages now.
     for (const Pid lost : released->lost)
       std::erase_if(response.parts, [&](const PopPart& part) { return part.claim.pid == lost; });
   }
@@ -507,10 +510,10 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   co_return *std::move(unread.error);
 }
 
-// Turns the messages that have used up their deliveries into dead letters. Each gets an ack of its own,
-// because several dead letters together may exceed the size limit of a log entry. If an ack fails, the lease
-// expires and the next pop tries again. Depending on the queue's OnExhausted option, the planner stops
-// delivery from the partition instead.
+// Turns the messages that have used up their deliveries into dead letters, or stops delivery from their
+// partitions if the queue's OnExhausted option says so. Each message gets an ack of its own, because several
+// dead letters may not fit in one log entry. Returns the error of the first ack that fails; a later pop tries
+// again once the lease has expired.
 Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, const PopCommand& body,
                                                          const PopResponse& response) {
   for (const PopPart& part : response.parts) {
@@ -535,8 +538,8 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
     auto failure = failure_of(co_await run_ack(submitter_, command));
     if (!failure) continue;
 
-    // Memory limits do not refuse pops, so explain to the client that it was the dead letter that was
-    // refused.
+    // A client does not expect a memory limit to fail a pop, so say in the error that the limit refused a
+    // dead letter.
     if (failure->code == ErrorCode::memory_pressure || failure->code == ErrorCode::memory_quota_exceeded)
       failure->error.insert(0, "the next message has used up its retries, and cannot become a dead letter: ");
     submitter_.unreadable_queues().record(body, part.claim.pid, *failure);
@@ -554,8 +557,9 @@ void PopFlow::pass_wake_on(const PopCall& pop) {
       kWakeStepUs, [this, name = pop.name, group = pop.group] { waiters_.wake_oldest(name, group, 1); });
 }
 
-// Wakes one pop for each partition that is ready or soon will be. A pop that is woken too early parks again
-// with an exact timer. Only applied state is counted, because later entries cause wake-ups of their own.
+// Wakes one waiting pop of the group for each partition that has messages or soon will. A pop that is woken
+// too early waits again, until the exact time. Entries that are not applied yet can be ignored, because
+// applying them wakes pops too.
 void PopFlow::wake_ready(const QueueName& name, const std::string& group, std::size_t count_max) {
   const ReadyPartitions ready = ready_partitions(reader_.store(), name, group, log_time_us(), count_max);
   // If the group has a rate or concurrency limit, wake its oldest waiting pop even if nothing is ready. That

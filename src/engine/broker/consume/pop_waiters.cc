@@ -62,9 +62,9 @@ void PopWaiters::join_line(Queue& queue, PopCall& pop) {
   line.insert(pop.ticket);
   if (!pop.paced || line.size() == 1) return;
 
-  // If a group has a rate or concurrency limit, only its oldest waiting pop keeps a retry timer. If `pop`
-  // returns to the line as the oldest, the pop behind it may have set a timer while `pop` was trying to
-  // lease, and loses it now.
+  // If a group has a rate or concurrency limit, only its oldest waiting pop keeps a retry timer, so cancel
+  // the timer of `pop`. If `pop` is itself the oldest, cancel that of the next pop, which may have set one
+  // while `pop` was away trying to lease.
   const bool is_oldest = *line.begin() == pop.ticket;
   PopCall& follower = is_oldest ? *parked_.at(*std::next(line.begin())) : pop;
   if (follower.paced) set_timeout(follower, follower.stop_claiming_at);
@@ -144,8 +144,8 @@ bool PopWaiters::has_pinned() const {
 }
 
 void PopWaiters::wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us) {
-  // The pops that wait for one partition are ordered by consumer group, so the wake-up after an ack does not
-  // even visit those of other groups.
+  // The index of waiting pops is ordered by partition and then by consumer group. A wake-up for one partition
+  // and one group, as after an ack, therefore visits only the pops that it wakes.
   const bool one_key = wake_up.partition && wake_up.group;
   const PinnedKey::type first{wake_up.first_key(), one_key ? *wake_up.group : std::string_view()};
 

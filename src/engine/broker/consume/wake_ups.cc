@@ -30,8 +30,8 @@ class WakeUpFinder {
     add_if_unread(cursor.pid, kNothingRead, {.group = cursor.group});
   }
 
-  // Acks, releases, seeks, redrives and claims all set the cursor. No effect is written when a lease expires,
-  // so the wake-up for a leased cursor is scheduled now, for the time of the expiry.
+  // A changed cursor may make messages available to its group. If the cursor is leased, the wake-up is
+  // scheduled for the lease's expiry, because the expiry itself writes no log entry that could cause one.
   void operator()(const machine::CursorSet& cursor) {
     const store::CursorRow& row = cursor.row;
     const WakeUp wake_up{.group = cursor.group.view(),

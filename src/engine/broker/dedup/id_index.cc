@@ -55,8 +55,9 @@ Status confirm_in_log(qlog::QueueLogs& logs, const machine::IdLookup& lookup,
     const auto read = logs.hashes_at(log, lookup.pid, offset);
     if (!read && read.error().code != Errc::corrupt) return read.error();
 
-    // If the log record is damaged, the matching hash in the index alone makes the pushed message a
-    // duplicate. The push then reads the original for its message id, and reports the damage to the client.
+    // If the log record is damaged, the match cannot be confirmed, so trust the index and treat the pushed
+    // message as a duplicate. The push then fails when it reads the original's message id, so the client
+    // learns of the damage.
     answer.created_at = std::numeric_limits<std::int64_t>::max();
     if (read) {
       const auto& append = *read;

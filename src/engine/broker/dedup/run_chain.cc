@@ -225,9 +225,9 @@ void RunChain::remove_unused_files() {
 }
 
 IdCutoffs id_cutoffs(const ReplicaContext& context) {
-  // The time is read before the queues. Otherwise a later time could be combined with the old value of a
-  // deduplication window that is enlarged during the scan, and transaction ids that are still needed would be
-  // dropped.
+  // Each queue's cutoff is the time minus its deduplication window, and the time must be read first. If a
+  // window is enlarged during the scan, a later time minus the old window would drop transaction ids that are
+  // still needed.
   const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
   query::each_row(

@@ -51,8 +51,9 @@ class RunChain {
  private:
   using RunResult = Result<std::shared_ptr<const IdRun>>;
   using Inputs = std::span<const std::shared_ptr<const IdRun>>;
-  // A deque avoids one large allocation. After a large buffer is freed, glibc lets every thread keep twice
-  // that much free memory instead of returning it (see mallopt(3)).
+  // A deque, because a vector would be one large allocation. Freeing such an allocation raises glibc's trim
+  // threshold to twice its size, and every thread then keeps that much free memory from the OS (see
+  // mallopt(3)).
   using SortBuffer = std::deque<IdEntry>;
 
   RunResult write(RunInfo info, const std::function<Status(RunWriter&)>& fill);

@@ -148,8 +148,9 @@ EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executo
                           });
 }
 
-// Returns an error if this node has no leader and a problem that keeps it out of the cluster. Pushes to
-// ephemeral queues are then refused, because no other node would look for their messages here.
+// Returns an error if this node knows no leader and reports a problem, such as having been removed from the
+// cluster. Pushes to ephemeral queues are then refused, because consumers on other nodes would never find
+// messages stored here.
 std::optional<RequestError> EphemeralQueues::check_member() const {
   if (broker_.cluster()->replication().leader().id.value != 0) return std::nullopt;
   replica::ClusterStatus status = broker_.cluster()->replication().status();
@@ -188,7 +189,8 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
     reservation = nullptr;
     const bool had_reserved = std::exchange(request.reserved_bytes, 0) > 0;
     if (result.batch.nothing_available()) {
-      if (had_reserved && may_wait()) continue;  // another consumer took the messages in the meantime
+      // If another consumer took the messages while this pop was reserving memory for them, wait for more.
+      if (had_reserved && may_wait()) continue;
       break;
     }
 
@@ -199,7 +201,7 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
     if (reservation)
       request.reserved_bytes = result.batch.bytes_to_reserve;
     else if (may_wait())
-      co_await sleep_for(timers_, kBudgetPollUs);  // no memory is free; the next pop's batch may be smaller
+      co_await sleep_for(timers_, kBudgetPollUs);  // no memory is free for the messages, so retry later
     else
       co_return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
   }
@@ -208,7 +210,8 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
 
 Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, ephemeral::TenantQuota max,
                                            std::stop_token stop) {
-  // A pop must not wait for messages while it has memory reserved.
+  // A pop that has reserved memory does not wait for messages, because other pops could not use that memory
+  // meanwhile.
   if (request.reserved_bytes > 0) request.wait_until_us.reset();
   std::optional<std::stop_callback<UniqueFunction<void()>>> cancel;
   if (router_) {

@@ -22,9 +22,9 @@ struct CleaningJob {
   std::optional<store::BaseRow> base;
   machine::CleaningPolicy policy;
   std::int64_t now_us = 0;  // the time in the clock that stamps log entries, which never goes back
-  // Compaction moves the surviving records below the offset `end` out of the log. The keys of the records
-  // below `mapped_end` supersede older records. `mapped_end` may be `end` + 1, because the last record stays
-  // in the log but its key counts.
+  // Compaction rewrites the records below the offset `end`, and drops each one whose key recurs in a later
+  // record below `mapped_end`. `mapped_end` can be `end` + 1: the partition's last record is never rewritten,
+  // but it does supersede older records with its key.
   std::int64_t end = 0, mapped_end = 0;
   // Only records older than this time may be compacted; see machine::CleaningLimit.
   std::int64_t before_us = 0;

@@ -163,16 +163,18 @@ Task<void> Eraser::report(Job& job) {
     update(query::purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
       update(query::purged_directory_flag(self->id.value), self->directory_id);
-      // The node reports two values: the index up to which erased data is gone from its files, and the id of
-      // its data directory. The index must never be paired with another directory. So the first report stores
-      // the directory first, and a node with a new directory replaces the old index first.
+      // The node reports, in two commands, the index up to which erased data is gone from its files and the
+      // id of its data directory. Normally the index goes first, so that an old index is never taken to
+      // describe a new directory. The first report is reversed, because an index without a directory id would
+      // count for any directory.
       if (reads_.index_in(query::purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
 
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
       const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
-      if (!result) break;  // the command is built again a second later
+      // After a failure, skip the remaining commands. The job builds them again a second later.
+      if (!result) break;
     }
   }
 }
@@ -191,7 +193,8 @@ std::vector<machine::Command> Eraser::progress_of_erasures() const {
     if (row.files_purged) {
       const auto view = context_.store.read();
       if (!machine::sinks_mirroring(view, key.tenant, key.queue).empty()) continue;
-      // No sink copies the queue to a bucket any more, so stop waiting for the bucket's copy to be erased.
+      // No sink copies the queue to a bucket any more, so none will erase the data there. Record that the
+      // bucket keeps its copy, so that the erasure can finish.
       progress.lake.state = store::LakeErasureState::kept;
     } else if (!only_members_have_files(context_) ||
                !reads_.nodes_behind(row.index, query::ErasureReads::InCluster{pipeline_.cluster() != nullptr})

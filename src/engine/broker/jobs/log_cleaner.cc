@@ -44,11 +44,10 @@ bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) 
 }
 
 // Checks that the next block of compacted records fits on the disks. Compaction continues above the disk
-// limit, because it may be what frees space, but the size of its output is not known in advance, so it gives
-// up before a volume is full.
+// limit, because it may be what frees space, but must give up before a volume is full.
 //
-// Of the other nodes, the leader knows only whether they are above the limit. They have the same logs, so
-// when they passed a limit of 85%, they still had room for at least 15% of the logs' size at that time.
+// The leader does not know the other nodes' free space, only when they reached the limit; the logs then had
+// `full_at_bytes`. With a limit of 85%, 15% of each volume was free, so the logs can safely grow by 15%.
 Status check_room_for_block(const ReplicaContext& context, std::optional<std::uint64_t> full_at_bytes,
                             std::uint64_t block_bytes) {
   constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
@@ -124,8 +123,8 @@ void LogCleaner::find_due(Term& term) {
   std::vector<store::QueueKey> topics;
   query::each_row(context_.store, store::kTopics, {},
                   [&](store::QueueKey name, const store::TopicRow& topic) {
-                    // Select by the topic's Kafka config alone. visit() later also considers the options of
-                    // the topic's queue.
+                    // List the topics whose Kafka config enables compaction. Default queue options suffice
+                    // here, because visit() checks each partition against the real ones.
                     if (machine::is_compacted(topic, store::QueueRow())) topics.push_back(std::move(name));
                   });
   for (const store::QueueKey& topic : topics)
@@ -181,7 +180,8 @@ std::optional<CleaningJob> LogCleaner::examine(const store::View& view, Pid pid,
 bool LogCleaner::is_due(const CleaningJob& job) const {
   const store::BaseRow base = job.base.value_or(store::BaseRow());
   const store::BlockChain& blocks = base.blocks;
-  // An unfinished compaction may have been abandoned, and only a new one frees its blocks.
+  // An earlier compaction of the partition was left unfinished. A new one is due, because nothing else frees
+  // the blocks that it wrote.
   if (base.pass.pid.value != 0) return true;
   if (blocks.records > 0 && (base.hides(blocks.first_offset, blocks.oldest_at) || needs_expiry(job, base) ||
                              has_expired_tombstones(job, base)))
@@ -225,8 +225,8 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   }
 
   // Check that there is disk space for a second copy of the compacted records: the old copy stays until the
-  // new one is complete, and a full volume would fail the writes of clients too. The check is skipped after
-  // an abandoned compaction, because only a new one frees its blocks.
+  // new one is complete, and a full volume would fail the writes of clients too. After an unfinished
+  // compaction a new one starts regardless, because nothing else frees the space of the unfinished one.
   const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
   const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), context_.logs.bytes_on_disk());
   if (const auto volume = context_.disk.volume(context_.settings.directory);
@@ -290,8 +290,8 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
       term.failed_until[pass.job().pid] = context_.clock.mono_us() + context_.settings.cleaner.interval_us;
   }
 
-  // The compaction cannot go on, so discard the blocks that it has written. If it failed only because its
-  // records were deleted meanwhile, the discard has no effect either, and the failure is not reported.
+  // The compaction cannot go on, so discard the blocks that it has written. If the discard has no effect, the
+  // records were deleted during the compaction. That explains the failure, which is therefore not reported.
   const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
   if (!command && discarded && discarded->done) fail(job, term, pass.job().pid, command.error());
   co_return false;

@@ -70,8 +70,8 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
                                                                         Pid pid) const {
   const auto row = view.partition(pid);
   if (!row) {
-    // The id may be one under which compaction stores its blocks of records, finished or not. Those blocks
-    // must be kept as long as kBaseOwners names a partition for that id.
+    // No partition has this id, but Kafka compaction stores its output in the log under ids of its own. That
+    // output must be kept as long as the table kBaseOwners maps the id to an existing partition.
     const auto owner = store::kBaseOwners.first(view, store::kBaseOwners.prefix(pid.value));
     const auto partition = owner ? partition_of(view, owner->pid) : std::nullopt;
     return partition ? std::optional(Partition{.log = partition->log}) : std::nullopt;

@@ -100,8 +100,8 @@ Task<void> RetentionScanner::run(Job& job) {
   schedule_.emplace(store_, settings_);
   proposals_.clear();
   backlog_.clear();
-  // Clear the totals of bytes kept for sinks from an earlier term of leadership. That takes two calls: the
-  // first publishes the unfinished totals, and the second replaces them with empty ones.
+  // Forget the totals of bytes kept for sinks, which date from an earlier term as leader. end_round()
+  // replaces the published totals with the running ones and zeroes the running ones, so two calls clear both.
   holds_.end_round();
   holds_.end_round();
 
@@ -224,8 +224,8 @@ std::optional<RetentionScanner::Candidate> RetentionScanner::examine(const store
 
   const auto first_row = view.next_append(pid, partition.rows_start);
   out.rows = settings_.rows_window && first_row && first_row->created_at < out.cutoffs.rows;
-  // The transaction ids of batches whose rows have left the in-memory store have usually expired, unless the
-  // rows were evicted early to save memory. make_proposal() checks their times in the log's index.
+  // Decide whether the partition may have expired transaction ids. For batches whose rows were evicted from
+  // memory, assume so: their times are only on disk, where make_proposal() checks them later.
   const bool old_list =
       partition.rows_start > partition.txns_start || (first_row && first_row->created_at < cutoffs.txns);
   out.txns = old_list && (out.log || partition.txns_start < partition.log_start);
@@ -425,7 +425,8 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   const auto view = store_.read();
   std::int64_t next = std::max(from, at.row.rows_start);
   store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
-    // Stop at a gap in the offsets: rows have been evicted from the store since the partition was examined.
+    // A gap in the offsets means that the missing batches' rows were evicted from memory during this scan.
+    // Stop there, because the result must be consecutive.
     if (row.base > std::exchange(next, row.end + 1)) return false;
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;

@@ -131,10 +131,10 @@ std::optional<RetentionSchedule::Lifetimes> RetentionSchedule::lifetimes_of(cons
   return out;
 }
 
-// Returns the earliest time at which anything in the partition can expire. If the partition has no messages
-// or rows, the next push is assumed to happen now; a push that is already being committed is then removed
-// late by at most the duration of its commit. Deduplication hashes, and then the partition itself, can expire
-// only after messages were removed, and the scanner examines a partition again after every removal.
+// Returns the earliest time at which anything in the partition can expire. For an empty partition it assumes
+// a push now; a push already in progress then expires late by at most the duration of its commit. What can
+// expire only after its messages are removed (deduplication hashes, then the partition itself) is ignored
+// until then, since every removal makes the scanner examine the partition again.
 std::int64_t RetentionSchedule::expiry_us(const store::View& view, Pid pid, const store::Partition& partition,
                                           const Lifetimes& lifetimes, std::int64_t now_us,
                                           std::optional<std::int64_t> hashes_at) const {

@@ -25,8 +25,9 @@ Task<void> RowEvictor::run(Job& job) {
     // Do not extend the deduplication index while the disk limit is reached. The remaining space is for acks
     // and deletions, and pushes, which need the index, are refused anyway.
     if (host_.storage_full()) continue;
-    // Store rows that could not be evicted from memory are normally tried again when new rows fill the
-    // budget. Under memory pressure no rows are added, so after a while they count against the budget again.
+    // Rows that an eviction had to leave in memory (`held_bytes_`) are exempt from the budget, so only new
+    // rows trigger another eviction. Under memory pressure no new rows arrive, so end the exemption after a
+    // while to force a retry.
     if (host_.memory_pressure() && context_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
 
     advance_marks();
@@ -63,8 +64,9 @@ Result<bool> RowEvictor::update_index() {
   // their budget. Followers can then read the ids from those rows before the leader evicts them, and need not
   // read the logs.
   const bool due = counted_bytes() > budget() - budget() / 8 && context_.settings.retention.rows_window;
-  // If the rows of appended batches are no longer near their memory budget, the leader has evicted the older
-  // half, so the boundary for the next eviction is set anew. A follower has no other notice of an eviction.
+  // If the in-memory rows of appended batches have dropped well below their budget, assume that the leader
+  // has evicted them; a follower gets no other notice. Reset the time before which rows are evicted, so that
+  // a new one is chosen.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
 
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;

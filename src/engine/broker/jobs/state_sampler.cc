@@ -159,8 +159,9 @@ std::optional<query::QueueCounts> IdleCounts::find(const store::QueueKey& name) 
   return found != counts_.end() ? std::optional(found->second) : std::nullopt;
 }
 
-// Caches a queue's counts, unless the queue is too small to be worth the memory, or has consumer groups with
-// delivery limits: which limit delays their backlog changes with time alone.
+// Caches a queue's message counts, unless the queue is so small that counting again is cheap. A queue whose
+// consumer groups have delivery limits is not cached either: its counts change as time passes, without any
+// log entry that would empty the cache.
 void IdleCounts::keep(const store::QueueKey& name, const query::QueueCounts& counts) {
   constexpr std::int64_t kSmallPartitionsMax = 256;
   if (counts.flows.empty() && counts.partitions > kSmallPartitionsMax)

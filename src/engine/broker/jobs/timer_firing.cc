@@ -50,13 +50,13 @@ Task<void> TimerFiring::run(Job& job) {
   hold_ = Hold::none;
 
   const query::EncryptionKeys keys(deps_.cipher, deps_.state);
-  // The node may have been started from an old copy of its disk, with timers whose data was erased later. So
-  // until this time, the timers of queues that an S3 sink copies wait for the sink to replay such erasures
-  // from its bucket. The wait is short, so that timers do not depend on the bucket.
+  // The node may have started from an old copy of its disk, which still has timers that a client has since
+  // erased. The S3 sink repeats such erasures from the record in its bucket, so the timers of its queues do
+  // not fire before this time. The wait is short, so that an unreachable bucket cannot stop timers.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
-  // If a batch of timers made progress, fire the next batch at once. Otherwise its timers had been
-  // rescheduled meanwhile, and the next batch waits for a tick.
+  // If the last batch removed or rescheduled a timer, look for the next batch at once. Otherwise wait for a
+  // tick, so that the loop does not spin.
   for (bool progressed = true;;) {
     if (!std::exchange(progressed, false)) co_await job.rest(settings_.tick_us);
     if (deps_.clock.mono_us() < retry_at_ || !deps_.state.on(query::kTimersFireSwitch)) continue;
@@ -73,8 +73,8 @@ Task<void> TimerFiring::run(Job& job) {
     }
 
     if (due.tenants.empty()) {
-      // Every search for due timers rereads those that may not fire yet, so the pause before the next search
-      // grows with their number.
+      // Due timers that are held back, for an erasure or a missing encryption key, are read again by every
+      // search. The pause before the next search therefore grows with their number.
       constexpr std::int64_t kRestPerHeldTimerUs = 2;
       retry_at_ = deps_.clock.mono_us() + due.held * kRestPerHeldTimerUs;
       if (!starting) note_hold(due);
@@ -249,8 +249,8 @@ struct DueSearch {
   bool lacks_key = false;
 
   DueTimers run() {
-    // Never resume the search for due timers from a time after `now_us`, because the clock may have been set
-    // back.
+    // Resume the search for due timers at `now_us` at the latest. The saved position can be later if the
+    // clock was set back, and would then skip timers.
     waiting.others_from_us = waiting.queues.empty() ? 0 : std::min(waiting.others_from_us, now_us);
     for (auto at = waiting.queues.begin(); at != waiting.queues.end() && !step.full();) {
       const bool has_room = state_of(rows.read(), at->first).room > 0;
@@ -270,9 +270,9 @@ struct DueSearch {
                          .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
   }
 
-  // Adds to `step` the due timers of the queue `only` or, if that is null, of all queues that `waiting` does
-  // not list as full. Advances `from_us` to the first such timer and no further, because that timer may yet
-  // fail to fire. Returns whether there is such a timer.
+  // Adds to `step` the due timers of the queue `only` or, if that is null, of all queues that are not listed
+  // as full. Returns whether it found any. `from_us`, where the search resumes, advances only to the first of
+  // them, so that a timer that fails to fire is found again.
   bool scan(std::int64_t& from_us, const QueueName* only) {
     bool found = false;
     query::RowScan timers(rows, store::kTimersDue, {});

@@ -24,7 +24,7 @@ struct DueTimers {
   };
   // One command per tenant that fires its due timers. The tenant with the earliest timer comes first.
   std::vector<TenantTimers> tenants;
-  std::int64_t held = 0;   // the number of timers that are due but may not fire yet
+  std::int64_t held = 0;   // the number of due timers that must wait for an erasure or an encryption key
   bool lacks_key = false;  // true if some due timers cannot fire for lack of an encryption key
 };
 
@@ -77,7 +77,8 @@ class TimerFiring {
   // Reports that an applied entry has scheduled a timer for `due_us`, in the clock that stamps log entries.
   // Wakes the job if the timer is already due. Thread-safe.
   void scheduled(std::int64_t due_us);
-  // Returns a warning for the operator if timers are due but may not fire, with the reason. Thread-safe.
+  // Returns a warning for the operator if due timers are held back by an erasure or a missing encryption key.
+  // Thread-safe.
   std::optional<std::string> warning() const;
 
  private:

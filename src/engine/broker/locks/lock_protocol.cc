@@ -209,8 +209,8 @@ LockBatch::LockBatch(std::vector<LockOp> ops, Random& random)
           [this, i](LockResult result) { results_[i] = std::move(result); });
 }
 
-// While any lock operation waits for a KV read, only the reads are sent. The writes that follow them can then
-// share one command.
+// If any lock operation needs a KV read, the command has only the reads, and the writes are postponed. They
+// can then share one command with the writes that follow from those reads.
 std::optional<machine::KvCommand> LockBatch::next_command() {
   const bool writes =
       std::ranges::none_of(requests_, [](const Request& one) { return one.done && !one.writes; });
@@ -223,8 +223,9 @@ std::optional<machine::KvCommand> LockBatch::next_command() {
   }
   if (sent_.empty()) return std::nullopt;
 
-  // A command that acquires a lock is subject to the limits of a client's write, because clients decide how
-  // many locks there are. Renewals and releases add no row, so they are marked as the broker's own writes.
+  // Renewals and releases add no row, so they are marked as the broker's own writes, which are exempt from
+  // the disk and memory limits. A command that acquires a lock is not exempt, because clients can create any
+  // number of locks.
   command.by_broker = writes && std::ranges::count(command.ops, KvKind::put_if_absent, &KvOp::kind) == 0;
   return command;
 }

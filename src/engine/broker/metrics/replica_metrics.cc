@@ -214,8 +214,8 @@ bool ReplicaMetrics::flush() {
   }
   files_.prune(now);
 
-  // Begin the next period at the exact multiple of the flush period, if this flush ran within a tenth of a
-  // period of it.
+  // The timer that triggers a flush is slightly early or late. If `now` is within a tenth of a period of a
+  // period boundary, begin the next period of metrics exactly at that boundary.
   const std::int64_t near = (now + settings_.flush_us / 10) / settings_.flush_us * settings_.flush_us;
   period_from_us_ = std::abs(now - near) < settings_.flush_us / 10 ? near : now;
   return written_until_us_ == now;

@@ -15,9 +15,10 @@ bool commits_staged(const machine::Command& command) {
   return step != nullptr && step->commit_bytes > 0;
 }
 
-// Attaches an admission permit to a command. Most commands release it when they are planned. The commit of a
-// Kafka transaction takes its memory only when it is planned, and no request body accounts for that memory,
-// so it keeps the permit until its response.
+// Attaches to a command its permit, a share of the byte budget for commands in progress. Most commands
+// release it once the planner has turned them into a log entry. The commit of a Kafka transaction keeps it
+// until the response, because its entry copies all of the transaction's records and nothing else accounts for
+// that memory.
 void give_permit(Pending& pending, Admission::Permit permit) {
   if (!commits_staged(pending.command)) {
     pending.permit = std::move(permit);
@@ -81,8 +82,8 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Execu
   // Boot has replayed the entries after the checkpoint, so tell the checkpointer which logs they touched.
   for (const auto& [log, tail] : context_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
-  // Report the last replayed entry once more. The loop above reported entries log by log, so the index that
-  // it reported last need not be the highest.
+  // The checkpointer takes the last index that it is given as the applied index. The loop above went by log
+  // and not by index, so finish with the last replayed entry.
   checkpointer_.applied(recovered.last, {}, 0);
   sequencer_.start(next, replica::local_replicator());
 }

@@ -29,8 +29,8 @@ struct ReadFailures {
   int outages = 0;
   bool exhausted = false;
 
-  // Records a failed read of the lake. The text of an error names its partition, so a repeated text shows
-  // that the pop has tried every partition of the queue.
+  // Records a failed read of the lake, and sets `exhausted` if the pop should give up. An error's text names
+  // its partition, so a repeated text means that the pop has tried every partition and come back to that one.
   void add_lake_failure(machine::PopCommand& pop, const RequestError& error) {
     const bool lost = error.code == ErrorCode::lake_range_lost;
     const bool repeated = std::ranges::count(all, error.error, &RequestError::error) > 0;
@@ -50,8 +50,8 @@ struct ReadFailures {
     return queues.serve_last(pop, pid);
   }
 
-  // Returns whether a pop that ends with `outcome` must report its first failed read, because it has leased
-  // nothing. For commands other than pops, `outcome` is null and no failure is recorded.
+  // Returns whether a pop must fail with its first read error, which it does only if it has leased nothing.
+  // `outcome` is null for other commands, but is then not used, because only pops record failures.
   bool must_report(const machine::PopOutcome* outcome) const {
     return !all.empty() && outcome->claims.empty();
   }

@@ -22,8 +22,9 @@ std::optional<HeldLimit> HeldCharge::set(std::size_t bytes, HeldNeed need) {
   return std::nullopt;
 }
 
-// Memory that consumers require may take a tenant to one and a half times its limit, as the rows of groups
-// and cursors may, so that a tenant at its limit can still consume.
+// Charges `bytes` of consumer state to a tenant, or returns the limit that refuses them. State that is
+// required for consuming may take the tenant to 1.5 times its memory limit, so that a tenant at its limit can
+// still drain its queues.
 std::optional<HeldLimit> HeldMemory::add(HeldAccount& account, std::int64_t bytes, HeldNeed need) {
   const std::int64_t weight = need == HeldNeed::optional ? 2 : 1;
   if (weight * (account.consumer_bytes + bytes) > kSmallBytes) {

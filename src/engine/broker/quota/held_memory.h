@@ -30,8 +30,8 @@ struct HeldAccount {
   std::atomic<std::int64_t> consumer_bytes = 0;
   // The memory of the tenant's ephemeral queues, which also have a budget of their own.
   std::atomic<std::int64_t> ephemeral_bytes = 0;
-  // The log cleaner's bytes are counted but never refused, because a large append could otherwise stop
-  // compaction.
+  // The memory that Kafka compaction uses for the tenant. It is counted but never refused, or one large batch
+  // of records could stop compaction for good.
   std::atomic<std::int64_t> cleaner_bytes = 0;
   // The memory of the tenant's lake data that is cached or being read; see cache_bytes_max().
   std::atomic<std::int64_t> lake_bytes = 0;

@@ -340,7 +340,8 @@ void TenantLimiter::count(const std::string& name, const store::QuotaRow& row, b
   const MutexLock lock(state_->mutex);
   Tenant& tenant = state_->tenants.at(name);
   const std::int64_t release = settings_.kv_quota_release_percent;
-  // hot() below needs the current quota. The expiry time of the cached quotas does not change.
+  // Update the tenant's cached KV quota, against which hot() below judges whether the tenant is near its
+  // limit. The cache's expiry time stays, because the other quotas were not reread.
   tenant.quotas.kv = row;
   if (what != UsageKind::timers) {
     tenant.rows.end_count(use.kv_rows, row.max_rows, release);

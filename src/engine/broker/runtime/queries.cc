@@ -54,8 +54,8 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
 
 ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
   ChangedResponse out;
-  // Read the time of the last applied entry before the scan, so that anything applied during the scan has a
-  // later timestamp.
+  // The response promises to cover every write up to `safe_time_us`, the time of the last applied entry. It
+  // is read before the scan, so that a write that the scan misses has a later timestamp.
   out.safe_time_us = machine::safe_time_us(store_.read());
   for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
   return out;
@@ -97,7 +97,8 @@ void Queries::wake(std::span<const WakeUp> wake_ups) {
   std::vector<WaitId> ids;
   MutexLock lock(mutex_);
   for (const WakeUp& wake_up : wake_ups) {
-    // This wake-up concerns a consumer group's cursor, and fetches do not use cursors.
+    // Skip wake-ups for one consumer group. They come from a change of its cursor, which gives a waiting
+    // fetch no new messages.
     if (wake_up.group) continue;
     auto at = waits_by_partition_.lower_bound({wake_up.first_key(), 0});
     for (; at != waits_by_partition_.end() && wake_up.covers(at->first); at = waits_by_partition_.erase(at))

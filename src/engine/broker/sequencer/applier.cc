@@ -33,7 +33,8 @@ Result<std::shared_ptr<const machine::Entry>> Applier::apply(const replica::LogE
       injected ? machine::apply_entry(context_.writer_store, entry.index, entry.term, *decoded, crash_points)
                : Result<machine::Applied>(injected.error());
   if (!applied) {
-    // An invalid entry fails to apply on every node; a disk or memory error concerns only this node.
+    // Classify the failure for the operator: an invalid entry fails to apply on every node, but a disk or
+    // memory error concerns only this one.
     const Error& error = applied.error();
     const bool deterministic = error.code == Errc::corrupt || error.code == Errc::invalid;
     return record_failure({.index = entry.index.value,

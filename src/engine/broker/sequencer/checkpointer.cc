@@ -92,8 +92,8 @@ void Checkpointer::put_log_rows(const std::vector<qlog::LogFiles>& files) {
     store_.erase(Keyspace::meta, store::meta_qlog_files(log));
     store_.erase(Keyspace::meta, store::meta_qlog_tail(log));
   }
-  // Each log's last entry index (its tail) is written after the rows of removed logs were erased, because a
-  // removed log may have been created and written to again.
+  // Store the index of each log's last entry. This must follow the loop above, which erases the rows of
+  // removed logs, because such a log may since have been created again.
   for (const auto& [log, tail] : changed_tails_)
     store_.put(Keyspace::meta, store::meta_qlog_tail(log), store::encode_meta_u64(tail));
   changed_tails_.clear();
@@ -167,7 +167,8 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
     // retries, when space or file descriptors may be available.
     if (failures_++ % kFailuresPerLine == 0)
       log_.warn(full ? "checkpoint_volume_full" : "checkpoint_deferred", {{"reason", status.error().what}});
-    // Without an errno it is the LMDB map that is full, not the volume.
+    // Report a full volume only if a system call failed. Without an errno, LMDB has reached its own size
+    // limit (the map size), and freeing disk space would not help.
     if (full && volume_full_ && status.error().sys_errno != 0) volume_full_();
     return;
   }
@@ -176,7 +177,8 @@ void Checkpointer::done(Running& running, const Status& status, std::int64_t sta
 }
 
 Status Checkpointer::finish() {
-  // A checkpoint that was pending when the executors stopped has either run completely or not at all.
+  // The executors have stopped, so an outstanding checkpoint has either run completely or never started.
+  // Handle its result in the first case; in the second, put its rows back for the final checkpoint.
   if (running_ && running_->status) {
     done(*running_, *running_->status, 0);
   } else if (std::exchange(running_, nullptr)) {

@@ -3,7 +3,8 @@
 namespace queen::broker {
 
 bool grows_memory(const machine::Command& command) {
-  // Firing a timer or replaying a dead letter adds a message, but frees the rows of the timer or dead letter.
+  // Firing a timer or replaying a dead letter does not count as growth: it adds a message, but frees the rows
+  // of the timer or dead letter.
   if (std::holds_alternative<machine::TimerFireCommand>(command.body) ||
       std::holds_alternative<machine::DeadLetterReplayCommand>(command.body))
     return false;

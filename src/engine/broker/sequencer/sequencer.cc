@@ -180,8 +180,8 @@ void Sequencer::stop() {
     stopping_ = true;
   }
 
-  // If the process has run out of file descriptors, the log writer now gives up after a short time. The wait
-  // below could otherwise last forever.
+  // Tell the log writer to stop waiting for a free file descriptor after a short time. If the process has run
+  // out of them, the wait below for pending commands could otherwise last forever.
   replicator_->stop_waiting();
 
   // Wait until every accepted command has completed.
@@ -244,8 +244,8 @@ void Sequencer::respond(std::vector<Waiter> waiters, std::uint64_t term) {
       INVARIANT(waiter.depends_on <= applied(), "an outcome that depends on entry {} is sent at entry {}",
                 waiter.depends_on.value, applied().value);
       waiter.done(std::move(waiter.outcome));
-      // Release the memory counted for the outcome. Its receiver has charged its own response to the budget
-      // by now.
+      // The outcome no longer needs to count against the memory budget for responses, because the callback
+      // has now counted the response that it built from it.
       waiter.charge.reset();
     }
   }
@@ -290,8 +290,8 @@ void Sequencer::run_planner() {
   bool lost = false;
   {
     MutexLock lock(mutex_);
-    // After the log has failed to write entries, nothing is planned until all entries before them have been
-    // applied.
+    // After the log has failed to write the entries from `lost_from_` on, no new commands are taken. Once all
+    // earlier entries are applied, `lost` is set and the unwritten entries are discarded.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
@@ -395,8 +395,9 @@ void Sequencer::plan(const replica::Epoch& epoch) {
   }
 }
 
-// Returns a planned command to a caller that asked for it, and saves it in `waiter` if it may be retried
-// after the disk was full. Otherwise its buffers are freed now, before the log entry makes copies of its own.
+// Disposes of a command once the planner has processed it. The command goes back to its caller if
+// Pending::keep is set, and is made available to `waiter` if it can be retried should the disk turn out to be
+// full. Otherwise its buffers are freed now, to lower the peak of memory.
 void Sequencer::keep_for_retry(Pending& planned, Waiter& waiter) {
   const bool may_retry = !planned.retried && !planned.command.grows();
   if (planned.keep) *planned.keep = std::move(planned.command);
@@ -450,8 +451,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
 
   const auto proposed = replicator_->propose(std::move(proposal), epoch);
   if (proposed) {
-    // These invariants hold only for an entry that the replicator has accepted. If this node has just lost
-    // the leadership, `index` may belong to a later term.
+    // Check the entry's index only now that the replicator has accepted it. A node that has just lost the
+    // leadership can have computed a wrong index, but its proposal is then refused.
     INVARIANT(*proposed == index, "proposed as {}, expected {}", proposed->value, index.value);
     INVARIANT(continues_in_flight, "entry {} of term {} does not continue the entries in flight", index.value,
               epoch.term);
@@ -463,7 +464,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   std::vector<Waiter> rejected;
   {
     MutexLock lock(mutex_);
-    // Return if fail_all() has already responded to the entry's commands.
+    // If the entry is no longer in flight, fail_all() has already responded to its commands, and nothing is
+    // left to do.
     if (in_flight_.empty() || in_flight_.back().index != index) return;
     rejected = std::move(in_flight_.back().waiters);
     in_flight_.pop_back();
@@ -495,7 +497,8 @@ void Sequencer::respond_after_in_flight(std::vector<Waiter> waiters, std::uint64
     }
   }
 
-  // The replica has stopped, so the state that these commands read may never become durable.
+  // If the replica has stopped, fail these commands: their outcomes rest on entries that may never become
+  // durable.
   if (stopped)
     return fail(std::move(waiters),
                 {ErrorCode::outcome_unknown, "the node stopped after a storage failure; outcome unknown"});
@@ -524,8 +527,8 @@ void Sequencer::schedule_indexing() {
 }
 
 // Takes one step of building the store's indexes of ready partitions and its backlog counters. When a counter
-// is complete, the planner's overlay of unapplied changes may still have an incomplete copy of it, which
-// steady writes would keep there forever. `draining_` therefore pauses planning until the overlay is empty.
+// is finished, the planner may still have an unfinished copy among its unapplied changes, which steady writes
+// would keep alive forever. `draining_` therefore pauses planning until all proposed entries are applied.
 void Sequencer::continue_indexing() {
   if (!stopped_cause().empty()) return;
   bool counted = false;
@@ -683,7 +686,8 @@ void Sequencer::retry_or_fail(std::vector<Waiter> lost) {
   fail(std::move(rejected), write_loss_error());
 }
 
-// Commands that were queued before the disk limit was reached must not consume the reserve.
+// Fails the queued commands that would add data. They were accepted before the volume filled up, and must not
+// use the space of the released reserve file, which is for acks and deletions.
 void Sequencer::reject_growing_commands() {
   std::vector<Pending> rejected;
   {
