@@ -117,8 +117,8 @@ Task<CallOutcome<machine::KvOutcome>> run_kv(broker::Broker& broker, machine::Co
   const auto failure = broker::failure_of(result);
   if (!failure) co_return std::get<machine::KvOutcome>(std::move(result->body));
   CallError error = call_error_of(*failure);
-  // A Raft replica that has halted never writes again, so the failed KV call is not retried. The replica
-  // cannot be reopened until its sinks have stopped trying.
+  // A halted Raft replica never writes again, so the failed KV call is marked as not retriable. Retries would
+  // only keep the sink running, and the replica cannot be reopened until its sinks have stopped.
   if (broker.draining() && broker.cluster() != nullptr &&
       broker.cluster()->replication().status().role == replica::Role::stopped)
     error.retriable = false;
@@ -186,8 +186,8 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return old ? std::optional(old->error) : std::nullopt;
   }
 
-  // Compressed Iceberg metadata needs the same cluster data version as values that are decoded with a schema
-  // registry.
+  // The cluster data version that allows a schema registry also introduced compressed Iceberg metadata, so
+  // one check serves both.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {

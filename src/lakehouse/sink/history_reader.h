@@ -11,8 +11,9 @@ namespace queen::sink {
 // does not serve the tenant.
 struct ReadAccount {
   std::shared_ptr<broker::HeldAccount> account{};
-  // Keeps the tenant's replica, which has the memory accounting behind `account`, open if it could close
-  // before the reader. It is held during a read, whose caller continues in the same task of the executor.
+  // Held during each read of the lake, so that the tenant's Raft replica, which owns the memory accounting
+  // behind `account`, is not closed meanwhile. It must be set if the replica can close before the lake reader
+  // does.
   std::shared_ptr<void> replica = account;
 };
 // Returns the memory account for a tenant's reads of the lake. It must be thread-safe.

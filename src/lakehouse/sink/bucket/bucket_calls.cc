@@ -9,7 +9,8 @@ namespace {
 // Minimum delay before a failed request to the bucket is repeated, even while the sink is stopping.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
 constexpr std::int64_t kListFailingUs = 15 * kSecondUs;
-// Ends the retries of a failing LIST even if the bucket is so slow that it always seems to be down.
+// The most retries of a failing LIST. The time limit alone might never end them, because it starts again
+// whenever the bucket is so slow that it seems to be down.
 constexpr int kListRetriesMax = 6;
 
 template <class T, class Request>
@@ -42,9 +43,9 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
     context.record_error("list_failed", message);
     if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
 
-    // A failing LIST is given up after a time limit, but not if the whole bucket is down. A HEAD tells the
-    // two cases apart: if it took long enough to have been retried, the bucket was down, and the time limit
-    // starts again.
+    // A failing LIST is given up after a time limit, but an outage of the whole bucket must not count towards
+    // it. So a HEAD is sent, and retried until the bucket responds. If that takes long, the bucket was down,
+    // and the time limit starts again.
     const std::int64_t sent_us = context.now_us();
     auto head = co_await head_object(context, lease, any_key);
     if (!head) co_return tl::unexpected(std::move(head.error()));

@@ -143,8 +143,9 @@ Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& l
   if (!missing) co_return missing.error();
   if (missing->empty()) co_return std::nullopt;
 
-  // An object that this node has just uploaded may be gone because another node has taken over the queue,
-  // committed the window and merged its files. That is not a failure, so the lease is checked first.
+  // An object that this node has just uploaded is gone. Another node may have taken over the queue, committed
+  // the window and merged its files. So the queue is marked as failed only if this node still holds its
+  // lease.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "

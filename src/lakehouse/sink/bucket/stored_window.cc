@@ -17,8 +17,9 @@ namespace {
 
 constexpr std::uint64_t kStoredObjectBytesMax = 16ULL << 30;
 
-// Objects are decoded on threads that all tenants share, so the total size of an object's records is limited
-// as well as its memory. For a tenant the limit is four times QUEEN_S3_MEMORY_MB, which no window reaches.
+// An object that is read back may have this many bytes of records for each byte of its memory limit. That
+// bounds its time on the threads that all tenants share. For a tenant it makes four times QUEEN_S3_MEMORY_MB,
+// more than the sink ever writes in one window.
 constexpr std::uint64_t kDecodedPerMemoryByte = 16;
 // The JSON that the sink decoded from binary values may be many times the size of the original records. So
 // only one byte of it in this many counts towards the size limit for reading an object back.
@@ -32,7 +33,7 @@ std::uint64_t range_bytes(std::string_view partition) {
 // it does not monopolise a shared encoding thread.
 class ObjectDecoder {
  public:
-  // Borrows `key`, `body` and `counts`.
+  // `key`, `body` and the row filter `counts` must outlive this object.
   ObjectDecoder(const std::string& key, const Bytes& body, const RowFilter& counts, Layout layout,
                 std::uint64_t memory_bytes_max)
       : key_(key), body_(body), counts_(counts), layout_(layout), memory_bytes_max_(memory_bytes_max) {}
@@ -112,7 +113,8 @@ Task<tl::expected<T, RunStop>> read_document(QueueContext& context, Lease& lease
 }  // namespace
 
 std::uint64_t decoding_bytes_max(const SinkContext& sink) {
-  // So that ordinary objects stay readable with a small budget.
+  // The lowest memory limit for decoding an object, so that ordinary objects stay readable with a small
+  // memory budget.
   constexpr std::uint64_t kBytesMin = 16 * kMiB;
   return std::max(kBytesMin, download_bytes_max(sink.unit, sink.node));
 }

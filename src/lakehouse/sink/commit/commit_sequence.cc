@@ -188,7 +188,9 @@ void CommitSequence::restored(const Restored& restored) {
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
-    // commit() accounts for the lost offsets of the window whose upload is being repeated.
+    // The lost offsets of the window whose upload is being repeated are taken out of the stored list of
+    // unreported losses. commit() accounts for them, and they must not be deducted twice if they have been
+    // erased.
     lost_.ranges = subtract(lost_.ranges, redo_lost_);
   }
 }
@@ -298,7 +300,8 @@ void CommitSequence::loss_count_stored(LossCount count) {
   SinkContext& sink = context_.sink;
   const std::uint64_t records = count.records - lost_.records;
   const std::string stored = encode(count);
-  // Keeps the loss count as it was stored, that is, without the offset ranges that did not fit in the KV row.
+  // Parses the encoded count of lost records again, so that the copy in memory equals the KV row, which omits
+  // offset ranges that did not fit.
   lost_ = parse_loss_count(stored).value_or(std::move(count));
   sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), stored);
 
@@ -308,9 +311,9 @@ void CommitSequence::loss_count_stored(LossCount count) {
     context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
-// Offsets that were counted as lost before a restart, and have been erased since, are not found again. They
-// stay in the total, but this takes them out of `lost_.uncommitted`, the losses that no manifest reports yet.
-// Otherwise a new loss would seem to be counted already.
+// After a restart, the first `lost_.uncommitted` lost records that the sink finds are taken to be counted
+// already. Those that have been erased since will not be found again, so this deducts them from that number;
+// otherwise as many new losses would go uncounted. They stay in the total.
 void CommitSequence::forget_erased_losses(const WindowEngine& engine) {
   if (lost_.uncommitted == 0) lost_.ranges.clear();
   OffsetRanges erased = lost_.ranges;
@@ -336,9 +339,9 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   co_return std::nullopt;
 }
 
-// Returns how many records the window of `manifest` has lost. With many partitions, not all offsets are
-// stored before the upload, so a repeated upload may lack more records than the lost ranges of its manifest
-// name.
+// Returns how many records the window of `manifest` has lost: those that it lists as lost, or, if more, the
+// shortfall against the window's first upload. The list can be incomplete, because with many partitions not
+// all offsets are stored before an upload.
 std::uint64_t CommitSequence::lost_in(const Manifest& manifest) const {
   return std::max(count_of(manifest.lost), redo_records_ - std::min(redo_records_, manifest.records));
 }
@@ -426,9 +429,9 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
       std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
   Manifest manifest = manifest_before_upload(action, upload);
 
-  // The queue's next owner may put any object that it finds into its manifest. So an existing object is
-  // overwritten only by an attempt that writes the same bytes as the window's first attempt. Any other
-  // attempt stops instead.
+  // The queue's next owner may commit any object that it finds in the bucket, so an object's content must not
+  // change. An existing object is therefore overwritten only with the same bytes as in the window's first
+  // upload. An attempt whose bytes may differ stops if the key exists.
   const IfExists if_exists =
       !action.redo || repeats_objects(action) ? IfExists::overwrite_as_owner : IfExists::end_run;
   const std::uint64_t exempt_bytes = upload.exempt_bytes(*action.plan);
@@ -570,8 +573,8 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
         "another broker left it without a manifest, and it lacks records of this log; remove it");
   }
 
-  // An attempt that produces the same objects as the interrupted upload does not need those in the bucket,
-  // and replaces any that are unreadable.
+  // If this attempt writes the same objects as the interrupted upload, it keeps none of them and uploads all
+  // again. An error in reading them back is then ignored, because the damaged object is replaced.
   if (repeats_objects(action) && (!stop || stop->state == QueueState::failed)) {
     upload.kept.clear();
     co_return std::nullopt;
@@ -665,9 +668,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   if (stop) co_return stop;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
 
-  // Offsets that the window's first attempt found lost, and that were erased before this attempt, are in no
-  // manifest. They must leave `lost_.uncommitted`, the count of losses that no manifest reports yet, or a new
-  // loss would seem to be counted already.
+  // Offsets that the window's first upload found lost, and that have been erased since, will never be in a
+  // manifest. They are deducted from the losses that are counted but not yet in a manifest; otherwise a new
+  // loss would be taken for them, and go uncounted.
   const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
   lost_.uncommitted -= std::min(lost_.uncommitted, erased);
 
@@ -725,8 +728,9 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   stop = co_await check_bucket_not_behind(context_, lease_, pointer_);
   if (stop) co_return stop;
 
-  // The count of losses that no manifest reports yet is stored again with this window's number, because the
-  // queue's next owner trusts it only if it has the number of the last window.
+  // The KV row that counts lost records is rewritten with this window's number. The queue's next owner uses
+  // the row's count of losses that are in no manifest yet only if the row has the number of the last
+  // committed window.
   std::optional<LossCount> carried;
   if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
   co_return co_await write_pointer(std::move(next), std::move(carried));

@@ -2,10 +2,11 @@
 //
 // A window has a number k and an interval of log time. It begins where window k - 1 ends, or later only by
 // hours or days that have no records, so each record from the sink's start on belongs to exactly one window.
-// Log time increases with every entry, also across a change of leader, which continues from the last applied
-// timestamp. So no new record can appear before the time of the last entry that this node has applied, the
-// *safe time*. A window is closed only when the safe time has reached its end and every partition has been
-// read up to that end. Its bounds therefore determine its records.
+// Log time increases with every entry, also across a change of leader: a new leader applies all inherited
+// entries before it stamps new ones, and continues from the last applied timestamp. So no new record can
+// appear before the time of the last entry that this node has applied, the *safe time*. A window is closed
+// only when the safe time has reached its end and every partition has been read up to that end. Its bounds
+// therefore determine its records.
 //
 // The bucket has no transactions, so the decisions are made in two rows of the broker's KV store:
 //
@@ -36,10 +37,12 @@
 // uncopied: without that hold, after its time limit, through maxWaitTimeSeconds, or when their queue is
 // deleted. A manifest then lists their offsets as lost (loss_check.h).
 //
-// Former owners. A node may go on after its lease has passed to another. Both rows are written only together
-// with a check of the lease's version (ownership/lease.h), so that node can neither store an intent nor move
-// the pointer. Its PUTs cannot be checked in this way, but they all belong to a stored intent, and so carry
-// what the next owner writes to the same keys.
+// Former owners. A node may go on after its lease has passed to another. Each write of either row forms one
+// atomic, durable command with a check of the lease's version (ownership/lease.h), so that node can neither
+// store an intent nor move the pointer. Its PUTs cannot be checked in this way, but those of steps 2 and 3
+// belong to a stored intent, and so carry what the next owner writes to the same keys. The files of a
+// maintenance window precede their intent, but are named by their hash, so they cannot replace other content
+// and at worst stay unreferenced.
 //
 // A redo produces other bytes only if it is made by another build, or if the log has lost records since. It
 // then waits QUEEN_S3_REDO_WAIT_MS, on the assumption that by then every earlier PUT has ended; an owner
@@ -98,9 +101,9 @@ class CommitSequence {
   // Those that were counted before a restart or takeover are left out, so that a loss which is found again
   // counts once.
   Task<std::optional<RunStop>> count_lost(const WindowEngine& engine);
-  // Lowers the number of lost records that are counted but in no manifest yet to `uncommitted`, the number
-  // that this node has found since it took the queue. The excess would otherwise be taken for a later loss,
-  // which would not be counted. Call it once every partition has been examined.
+  // Caps the number of lost records that are counted but in no manifest yet at `uncommitted`, the number that
+  // this node has found since it took the queue. Otherwise later losses would be taken for the excess, and go
+  // uncounted. Call it once every partition has been examined.
   void limit_uncommitted_lost(std::uint64_t uncommitted) {
     lost_.uncommitted = std::min(lost_.uncommitted, uncommitted);
   }

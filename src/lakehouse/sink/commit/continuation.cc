@@ -240,9 +240,9 @@ class Continuation {
                       "continue again, or start a new lake",
                       iso_micros(lake_end))};
 
-    // The comparison of the log with the lake begins where this broker's own copying ended. If it never
-    // committed, that is the start which QUEEN_S3_START=latest chose, because older records are already
-    // counted as skipped. It begins earlier if a previous `lake continue` has left lost records unreported.
+    // The log is compared with the lake from the end of this broker's last commit. Without a commit it is
+    // compared from the start that QUEEN_S3_START=latest chose, since older records were skipped on purpose.
+    // The comparison begins earlier if a previous `lake continue` has left lost records unreported.
     const std::int64_t own_end = old_.k > 0 ? old_.t_end : stored_.chosen_start.value_or(0);
     const std::int64_t from = std::min(own_end, old_.unreported_from.value_or(own_end));
     const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
@@ -293,8 +293,8 @@ class Continuation {
     const bool only_new = old_.inventory == pointer_.inventory;
     lost_in_lake_ = only_new ? stored_.lost.records - stored_.lost.uncommitted : 0;
 
-    // The time spans abandoned by earlier restores, as of the window with the last record that both log and
-    // lake have.
+    // The time spans whose records earlier restores removed from the log, as listed by the manifest of the
+    // window in which this log and the lake diverge.
     std::vector<AbandonedSpan> spans;
     for (LiveFiles files(pointer_, only_new ? old_.k : 0); !files.done();) {
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
@@ -309,8 +309,9 @@ class Continuation {
         spans = window->abandoned;
     }
 
-    // A backup that was taken between an earlier restore and its `lake continue` does not know the time span
-    // that this restore abandoned, so the span is taken from the lake's manifests.
+    // Takes over, from the lake's manifests, the time spans whose records earlier restores removed from this
+    // log. The restored KV rows lack such a span if their backup was taken between that restore and its `lake
+    // continue`.
     for (const AbandonedSpan& span : spans)
       if (span.to > old_.t_end && span.to <= abandoned_.from)
         pointer_.abandoned.push_back({.from = std::max(span.from, old_.t_end), .to = span.to});

@@ -28,8 +28,8 @@ void LossCheck::restored(const Restored& restored) {
   baseline_ = restored.baseline.value_or(Baseline());
   if (!point.intent) return;
 
-  // `baseline_` has the first offset of each old partition that belongs in the lake. For a partition that it
-  // lacks, the lowest offset of the last announced upload shows where copying began.
+  // `baseline_` has, for each partition that is older than the sink, the offset at which copying began; lower
+  // offsets are not losses. A partition that it lacks gets its lowest offset in the last announced upload.
   Baseline read_from;
   for (const OffsetRange& range : point.intent->details.offsets) {
     std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
@@ -48,18 +48,18 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
 // offsets of its partition in `committed`, which the lake accounts for.
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
-    // The `ts_min` of a range that a manifest reports as lost is the creation time of its partition. If that
-    // time was undone by a restore from a backup, the partition may have existed only before the restore. The
-    // range then applies only to a partition created at exactly that time.
+    // A range that a manifest reports as lost has its partition's creation time in `ts_min`. If a restore
+    // from a backup has undone that time, this log may have a different partition of the same name. So the
+    // range is then matched by exact creation time, not just by overlapping times.
     const bool abandoned = source != Source::file && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       if (abandoned && candidate.range.ts_min != range.ts_min) continue;
 
-      // A lost range that was reported by a log which a restore has since replaced does not show that the
-      // offsets before it were copied from this log. It only keeps its own offsets from being counted as lost
-      // twice.
+      // This report of lost offsets may come from a log that a restore has since replaced, so it does not
+      // show that the lower offsets of this log were copied. It is only noted, so that its own offsets are
+      // not counted as lost twice.
       if (source == Source::maybe_abandoned_lost) {
         candidate.counted.push_back(range);
         continue;
@@ -208,9 +208,9 @@ void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& o
   }
 }
 
-// Adds the offsets of `candidate` that were not found in the lake to the losses in `out`. If the partition
-// existed before the sink began its queue and was never found, its first offsets did not belong in the lake,
-// and are left out.
+// Adds the offsets of `candidate` that were not found in the lake to the losses in `out`. For a partition
+// that is older than the sink and appears nowhere in the lake, offsets from before copying began are not
+// losses, and are left out.
 void LossCheck::settle(const Candidate& candidate, Losses& out) {
   OffsetRange range = candidate.range;
   if (!candidate.found && !candidate.after_checkpoint && range.ts_min < mirrored_since_) {
@@ -286,9 +286,9 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
   if (!stop) stop = co_await search_windows(root, open, out);
   if (stop) co_return tl::unexpected(std::move(*stop));
 
-  // For the offset ranges that are still in `open`, the search of the lake has ended early, at a limit or an
-  // unreadable object. They count as lost if a checkpoint or a window shows where they begin, and otherwise
-  // as unknown.
+  // The search of the lake ended early, at a limit or an unreadable object, for the removed offset ranges
+  // that are still in `open`. A range counts as lost if a checkpoint or a window shows where copying of its
+  // partition stopped. Otherwise it may be in an unsearched window, and is reported as unknown.
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {
       settle(candidate, out);

@@ -239,7 +239,8 @@ struct CheckpointRetries {
     const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
     co_await context.interrupt.pause(std::max(kSecondUs, us));
 
-    // head_object() returns only once the bucket responds, so an outage of any length uses up one retry.
+    // Waits until the bucket responds to a HEAD, whatever the result, so that an outage of any length uses up
+    // only one of the limited retries.
     const std::string any_key = manifest_key(context.path, 1);
     if (expired) std::ignore = co_await head_object(context, lease, any_key);
     co_return !interrupted(context, lease);
@@ -434,9 +435,9 @@ Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, 
     if (ahead) co_return ahead;
   }
 
-  // A manifest has fewer records than were announced before the upload only if the log that repeated the
-  // upload had lost them, so this log must lack them too. An announcement that `queenctl lake continue` made
-  // up has no record count to compare.
+  // Returns success if the manifest has as many records as were announced before the upload, or if no count
+  // was announced (after `queenctl lake continue`). Otherwise its writer's log had lost records, and the code
+  // below checks that this log lacks them too.
   if (finished.records == intent.details.records || intent.details.records == 0) co_return std::nullopt;
   const WindowBounds& bounds = finished.bounds;
   const Committed window{
@@ -521,8 +522,8 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
     if (found != keys.end()) later = *found;
     maintained = later.empty() && std::ranges::count(keys, maintained_key(context.path)) > 0;
 
-    // The next page of the listing skips the remaining objects of windows before number `k` in the same
-    // folder.
+    // Moves the listing's cursor past this folder's remaining objects of windows before number `k`, because
+    // only later windows are sought.
     if (window_of_key(after)) after = std::max(after, first_beside(after));
     if (later.empty() && !maintained) stop = interrupted(context, lease);
     co_return later.empty() && !maintained && !stop;

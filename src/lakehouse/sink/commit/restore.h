@@ -37,8 +37,8 @@ namespace queen::sink {
 
 struct Restored {
   RestorePoint point;
-  // Where copying begins if nothing is committed yet. The setting `new_queues` is resolved to one of the
-  // other two.
+  // Where copying begins if nothing is committed yet: `latest` or `earliest`. The setting `new_queues` has
+  // been resolved to one of them.
   StartFrom start = StartFrom::latest;
   std::uint64_t committed_version = 0;  // version of the KV row of the last commit; 0 if absent
   std::uint64_t intent_version = 0;  // version of the KV row that announces an upload, even if it is corrupt

@@ -181,8 +181,8 @@ void parse_lake_url(Reader& in, const Setting& setting, UnitSettings& unit) {
 }
 
 // Fills in the bucket's region, credentials and endpoint from the AWS environment variables and profile, as
-// the AWS tools would. A QUEEN_S3_* setting that is given takes precedence here too, so that the defaults
-// derived from it agree with it.
+// the AWS tools would. QUEEN_S3_* settings take precedence, and are read here already because other defaults
+// are derived from these values.
 void add_aws_defaults(Reader& in, UnitSettings& unit) {
   const s3::AwsDefaults aws = s3::aws_defaults();
   unit.region = in.other("QUEEN_S3_REGION");

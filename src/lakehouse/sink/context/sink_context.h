@@ -164,8 +164,8 @@ struct MaintenanceSchedule {
   std::size_t next_job = 0;
   // The last committed window's number if the queue is deleted and its table needs no work yet; otherwise 0.
   std::uint64_t idle_k = 0;
-  // The number of the snapshot that is marked for the deletion of old files, once Glue names it or a later
-  // one; otherwise 0.
+  // The id of the Iceberg snapshot that garbage collection has marked as its starting point, once the table's
+  // entry in AWS Glue names that snapshot or a later one; otherwise 0.
   std::uint64_t glue_marked_k = 0;
   std::int64_t glue_reached_at = 0;  // log time at which `glue_marked_k` last changed
   // Whether the list of live files must be rebuilt from the Iceberg table before an erasure can scan it.

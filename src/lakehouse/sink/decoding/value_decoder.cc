@@ -33,9 +33,9 @@ std::string_view ValueDecoder::decode(const lake::Record& record, std::uint64_t 
   json_.clear();
   if (found != schemas_.end() && found->second.decoder) {
     credit_ += std::min<std::uint64_t>(found->second.decoder->field_bytes(), kFieldCreditMax);
-    // The allowance of decoded JSON (`credit_`) does not bound the Parquet object's size, because it assumes
-    // that JSON compresses well. If an unusual schema has made the object too large anyway, a value's JSON
-    // may be only a small multiple of its record's size.
+    // A value's JSON is normally limited by `credit_`, a generous allowance that assumes good compression. If
+    // the Parquet object has grown too large nevertheless, the limit is a small multiple of the record's size
+    // instead.
     const bool swollen = object_bytes > kDecodedObjectGrowth * weight_ + json_bytes_max_;
     const auto bytes_max =
         std::min<std::uint64_t>({json_bytes_max_, swollen ? (kDecodedObjectGrowth - 1) * weight : credit_,

@@ -25,10 +25,9 @@ std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& int
   if (unlisted == 0 || context.sink.calls.erasures() == nullptr) return 0;
 
   const auto add = [&](const store::ErasureKey&, const store::ErasureRow& row) {
-    // The intent (the KV row that announced the upload) lists offsets in partition order until it is full, so
-    // only a partition from the last listed one on can have unlisted records. If the erasure's row describes
-    // a partition that was created after the window, the size of its deleted predecessor is unknown, and that
-    // may have had all unlisted records.
+    // Estimates how many of an upload's unlisted records this erasure removed. The upload's KV row lists
+    // offsets in partition order until it is full, so earlier partitions have none. If the partition was
+    // recreated after the window, its old size is unknown, so all unlisted records are counted.
     if (row.before > intent.bounds.t_start && (listed.empty() || row.partition >= listed.back().partition))
       erased += row.partition_created_at < intent.bounds.t_end ? row.end_offset : unlisted;
     return erased < unlisted;

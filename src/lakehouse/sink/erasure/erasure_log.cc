@@ -84,9 +84,9 @@ class ErasureSync {
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, const store::ErasureRow& row) {
-          // An erasure that is being repeated after a restore is not passed on to the table until all
-          // erasures in the bucket have been repeated. A later one of the same partition may replace it, and
-          // the table is then scanned only once.
+          // Skips, for now, an erasure that is being repeated after a restore, until all erasures in the
+          // bucket have been repeated. A later erasure of the same partition may supersede it, which saves a
+          // scan of the table.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
@@ -103,8 +103,8 @@ class ErasureSync {
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
       const auto noted = co_await sink_.calls.erase(std::move(progress));
       if (!noted) co_return failed(format_error("erasure", noted.error()));
-      // Reading the bucket's erasures again advances `known_before`, the time up to which the broker has them
-      // all.
+      // Schedules another read of the bucket's erasures, because only that advances the stored time up to
+      // which the broker is known to have them all.
       replay_due_ = true;
     }
     co_return true;
@@ -199,8 +199,8 @@ class ErasureSync {
     if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
-    // Ignores an erasure of a queue that no sink has ever copied. No sink has an empty name, so
-    // has_other_lake() here asks whether any sink has a lake of the queue.
+    // Ignores an erasure of a queue that this sink does not copy and no other sink has copied.
+    // has_other_lake() is told to exclude the sink "", which does not exist, so it considers every sink.
     if (!sink_.unit.mirrors(record->queue) &&
         !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
       co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");

@@ -231,7 +231,8 @@ Result<Intent> parse_intent(std::string_view json) {
 }
 
 void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
-  // Keeps the current typed columns if `next` is no valid successor, as for a JSONL window, which has none.
+  // Keeps the table's current user-defined columns if `next` is not a valid schema evolution of them. That
+  // happens for a window in JSONL format, which has no columns.
   if (!lake::check_evolution(columns, next)) return;
   const auto source = [](const lake::Column& column) {
     return std::tie(column.pointer, column.precision, column.unit);

@@ -36,9 +36,9 @@ std::string erasures_folder(std::string_view prefix, std::string_view tenant);
 // or later.
 std::string erasures_from(std::int64_t before);
 std::string erasure_name(const ErasureRecord& record);
-// Returns the key of a marker object. It says that a broker which repeated this erasure after a restore may
-// have kept messages that were made from the erased data. Their rows stay in the table, so a broker that is
-// restored later must learn of them, although it never had them.
+// Returns the key of a marker object, which says that a restored broker repeated this erasure but may have
+// kept messages derived from the erased data. Those can reach the table, so the marker tells brokers that are
+// restored later that the erasure is incomplete.
 std::string derived_kept_key(std::string_view prefix, std::string_view tenant, const ErasureRecord& record);
 bool is_erasure_of(std::string_view key, std::string_view queue);
 // Returns an HMAC of the erasure, which shows that its object in the bucket was written by a sink that knew

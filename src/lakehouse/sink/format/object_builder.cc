@@ -44,8 +44,8 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
             object_count(plan, format.layout));
 
   lake::WriterOptions options{lake::IdentityColumns{format.identity_columns}};
-  // The decoder of binary values limits the object's size, but sees it grow only by whole Parquet row groups.
-  // So those are kept small.
+  // The decoder of binary values produces less JSON if the object grows too large, but the object's size is
+  // updated only after each Parquet row group. So row groups are kept small.
   if (format.decoding) options.row_group_bytes = format.decoding->json_bytes_max;
   const auto writer =
       lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns,

@@ -167,7 +167,8 @@ Task<Result<LakeView::Download>> LakeView::get(const std::string& key, std::opti
   if (!*got.value) co_return Error{Errc::not_found, "no such key"};
 
   out.bytes = std::move(**got.value);
-  // Only the size is charged to the tenant, and a download's buffer grows by doubling.
+  // Frees the download buffer's spare capacity, which can be as large as its content and is not charged to
+  // the tenant.
   out.bytes.shrink_to_fit();
   out.charge.resize(out.bytes.size());
   traffic.bytes += out.bytes.size();
@@ -378,7 +379,8 @@ LakeView::Load LakeView::decode_rows(Records& records) {
   const AsyncSemaphore::Permit permit = co_await tenant_->decoding.acquire();
   if (const Status in_time = check_deadline(); !in_time) co_return in_time.error();
   const auto rows = std::make_shared<DecodedRows>();
-  // The memory of the still encoded records, which the caller has already charged to the tenant.
+  // The memory of the records before decoding. The caller has already charged it to the tenant, so it is
+  // subtracted from the charge below.
   const std::uint64_t stored_bytes = records.memory_bytes();
   ReadCharge held = charge(0);
   while (true) {

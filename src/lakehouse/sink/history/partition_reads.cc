@@ -44,7 +44,8 @@ struct PartitionWalk {
     const auto wanted = [this](const query::Message& one) {
       return one.offset >= from && !view.abandoned(one.ts_us);
     };
-    // Offsets are nearly always consecutive, so the position of `from` is computed before it is searched for.
+    // Offsets are nearly always consecutive, so the index of the message with offset `from` is guessed by
+    // subtraction. A search follows only if the guess is wrong.
     const std::uint64_t guess = run.empty() ? 0 : from - run.front().offset;
     if (guess < run.size() && run[guess].offset == from && wanted(run[guess])) return run.subspan(guess);
     return {std::ranges::find_if(run, wanted), run.end()};
@@ -164,8 +165,8 @@ class RangeReader {
       }
       Extent extent = (*extents)[i];
       if (extent.slice == 0 || extent.last < read.next()) continue;
-      // The index entries are later sorted by their group of files (`slice`), which must not reorder one
-      // partition.
+      // The index entries are later sorted by `slice`, the number of their group of files. It is made
+      // non-decreasing here, so that the sort keeps a partition's entries in order.
       extent.slice = slice = std::max(slice, extent.slice);
       extent.times = extent.times.within(times);
       steps_.push_back({&read, extent});
@@ -254,9 +255,9 @@ class RangeReader {
     return !read.done();
   }
 
-  // Handles a read whose first offset is in no file. Normally that is a loss, and an error. But the read
-  // moves on to the first offset that the lake has or reports as lost, if that is later and either the read
-  // asked for offset 0 or the start of the partition was removed on purpose.
+  // Handles a read whose first offset is in no file of the lake. Normally the records are lost, and the read
+  // fails. But if it asked for offset 0, or the partition's oldest records have expired from the lake, it
+  // skips ahead to the first offset that the lake has or reports as lost.
   Task<void> explain_gap(Read& read) {
     const auto first = co_await find_first(view_, read.range);
     const bool removed = view_.live(read.range.times).from > read.range.created_at;

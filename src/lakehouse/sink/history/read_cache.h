@@ -88,7 +88,8 @@ struct ReadCache {
   const std::uint64_t bytes_max;
   FairPool turns{executor};
   FairCache<const Entry> values{bytes_max};
-  // By tenant name. Shared, because a read in progress may outlive its entry.
+  // The state of each tenant's lake reads, by tenant name. A read in progress shares it, and so may outlive
+  // the map's entry.
   std::map<std::string, std::shared_ptr<TenantReads>> tenants = {};
   // The values that are being loaded into the cache, by name, each with the other reads that wait for it.
   std::map<std::string, std::vector<Completer<Cached<void>>>*> loading = {};

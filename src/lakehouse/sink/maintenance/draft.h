@@ -44,8 +44,8 @@ class Draft {
   Task<JobResult<std::string>> upload(std::shared_ptr<const Bytes> body, std::string sha256,
                                       std::string extension);
   // Replaces the files `inputs` in the list of live files by `outputs`, which take the place of the first
-  // input. Both are in the order of the list. No file between two inputs may share a partition with a later
-  // input, unless there are no outputs. Pages keep their indexes.
+  // input. Both are in list order. If there are outputs, a file that lies between two inputs must not share a
+  // partition with a later input, whose records would move ahead of it. Pages keep their indexes.
   Task<JobResult<void>> replace(std::vector<LiveFile> inputs, std::vector<LiveFile> outputs);
   // Replaces one page of the list of live files. The caller must record the files that this removes or adds
   // in `removed` and `added`.

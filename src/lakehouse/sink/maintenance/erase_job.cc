@@ -43,9 +43,9 @@ Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, La
       sink.calls.erasures()->has_other_lake(sink.tenant, context.queue, sink.unit.sink))
     state = LakeErasureState::incomplete;
 
-  // This erasure may be the repetition of one from the bucket, after a restore. A broker that was restored
-  // earlier may have repeated it too, and have mirrored messages made from erased data that it could not
-  // remove. It then left a marker in the bucket, and the erasure cannot be complete.
+  // If this erasure was repeated after a restore, looks for a marker in the bucket. An earlier restored
+  // broker leaves one if it may have copied messages derived from the erased data into the table. The erasure
+  // is then reported as incomplete.
   const auto row = sink.calls.erasures()->find(sink.tenant, context.queue, erasure.partition);
   if (state == LakeErasureState::erased && row && row->repeats != 0 && !row->derived_kept) {
     const ErasureRecord record{context.queue, erasure.partition, row->repeats};
@@ -193,8 +193,9 @@ class ErasureScan {
         for (const PageEntry& later : std::span(pages).subspan(index + 1))
           rest = std::min(rest, later.min_ts);
 
-        // The scan's progress is stored as a time. So its time limit applies only once that progress would
-        // move; otherwise the next scan would read the same files again.
+        // The scan resumes from a record timestamp, not from a file. So it may stop for lack of time only
+        // once that timestamp is past the end of a file that it has read; otherwise the next scan would
+        // reread the same files for ever.
         const bool advanced = rest > earliest_end_;
         if (draft_.stopped() || draft_.full() || (advanced && draft_.context.now_us() > until))
           co_return rest;
@@ -232,9 +233,9 @@ class ErasureScan {
   bool take_erased(const lake::Record& record) {
     const auto target = targets_.find(record.partition);
     if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
-    // After a restore, an erasure's time limit may have been moved past the time of its request, to cover
-    // messages made from erased data. Rows of that extra time which the restore removed from the log are no
-    // such messages, and have no other copy, so they are kept.
+    // After a restore, an erasure may cover times after its request, to catch messages that the restored
+    // broker derived from erased data. A row of those times that the restore removed from the log predates
+    // that broker, so it is not such a message, and is kept.
     if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
       return false;
     ++target->second.dropped;

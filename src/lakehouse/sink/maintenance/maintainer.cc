@@ -231,8 +231,9 @@ class Maintainer::Pass {
     const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
     if (snapshots.size() < 2) return INT64_MAX;
     const iceberg::Snapshot& last = snapshots.back();
-    // A single older snapshot may stay if the last one removed no file. The exception is the snapshot before
-    // a repair, whose damaged list of live files would hold up the deletion of unreferenced objects.
+    // No expiry is needed if there is just one older snapshot and the latest removed no file, since the older
+    // one then keeps no file alive. After a repair (operation "delete") it must still expire, because its
+    // damaged list of live files blocks garbage collection.
     if (snapshots.size() == 2 && last.removed.files == 0 && last.operation != "delete") return INT64_MAX;
     return (std::min(last.timestamp_ms, from_.complete_through / 1000) + 1) * 1000 +
            snapshot_age_us(job_.sink);

@@ -122,9 +122,8 @@ class InventoryRebuild {
   }
 
   Task<void> salvage_inventory() {
-    // Even if the root of the list of live files is lost, the window manifests up to the last maintenance
-    // commit must not be used to rebuild it. Their objects may have been replaced, and may have erased
-    // records.
+    // The rebuild must not use window manifests up to the last maintenance commit, even if the stored list of
+    // live files is lost. Their objects may since have been replaced, and could bring erased records back.
     root_.through_k = draft_.pointer.maintained_k;
     root_.expired_before = draft_.pointer.expired_before;
     if (draft_.pointer.inventory.empty()) co_return;
@@ -164,8 +163,8 @@ class InventoryRebuild {
 
   template <class T>
   Task<void> salvage_losses_in(std::string folder, Result<T> (*parse)(std::string_view, std::string_view)) {
-    // Manifests after this one were committed since the rebuild began. They are skipped here, and added by
-    // later maintenance.
+    // The last manifest that the rebuild covers. Those with higher keys were committed after it began, and
+    // are left to later maintenance.
     const std::string& last = draft_.pointer.manifest;
     if (stop_) co_return;
     const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
@@ -352,8 +351,9 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
   const Committed& pointer = draft.pointer;
   const bool idle =
       draft.first_new_k == pointer.k && pointer.maintained_k == pointer.k && draft.new_files.empty();
-  // An Iceberg table that is damaged or lacks windows cannot serve to check the window manifests, because it
-  // is rebuilt from those same manifests.
+  // Skips the check of the window manifests if there are no new windows, or if the Iceberg table lacks some.
+  // Such a table, like a damaged one, is rebuilt from those same manifests, so comparing them would prove
+  // nothing.
   if (idle || table.snapshot_id() != pointer.k) co_return JobResult<void>();
 
   const auto differs = [&draft](std::uint64_t k, std::string_view how) {

@@ -37,8 +37,9 @@ class Sweep {
     if (request.mark.table.empty() && request.pointer.dropped)
       co_await remove(iceberg::version_hint_of(table_key(context_.path)));
 
-    // The part objects of the checkpoint that the queue's owner uses are not deleted, unless the table is
-    // dropped and the queue is deleted.
+    // Checkpoints from before the snapshot that was marked for garbage collection may be deleted. The
+    // separately stored parts of the current checkpoint are kept, however old, unless the table is dropped
+    // and the queue is deleted.
     checkpoints_before_ = request.mark.marked_k;
     const QueueContext& owner = *context_.mirroring;
     const bool unused = request.mark.table.empty() && owner.absent;

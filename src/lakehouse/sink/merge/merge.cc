@@ -39,7 +39,8 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
 }
 
 void Merge::fill(lake::Record& record) {
-  // The decoder is given an object size of 0, because the merge limits the size of its output itself.
+  // Passing an object size of 0 turns off the decoder's own limit on the output file's size. The merge does
+  // not need it, because it splits its output.
   const std::string_view json = decoder_->decode(record, 0);
   if (json.empty()) return;
   RecordDigest before, after;

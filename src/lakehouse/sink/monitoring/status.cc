@@ -110,8 +110,8 @@ void StatusBoard::record_attempt(const s3::Attempt& attempt, const std::string& 
   const MutexLock lock(mutex_);
   bucket_.error = error;
   bucket_.checked_at_us = wall_us;
-  // Any HTTP response for an object of a queue shows that the bucket is reachable. For the listing that tests
-  // the bucket at startup, the caller decides that itself.
+  // No response (status 0) marks the bucket as unreachable, and any response for a queue's object marks it as
+  // reachable. A response to another request, such as the startup test, is left for its sender to judge.
   if (attempt.status == 0 || !segment.empty()) bucket_.reachable = attempt.status != 0;
   if (!error.empty() && !segment.empty()) attempt_errors_[std::string(segment)] = {wall_us, error};
 

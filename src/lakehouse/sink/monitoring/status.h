@@ -107,9 +107,9 @@ struct BucketFailures {
   std::uint64_t count = 0;  // number of all failed requests so far; never reset
   // The value of `count` when the current series of failures began; 0 if the last request succeeded.
   std::uint64_t first = 0;
-  // Whether a successful test GET of the bucket (a probe) ends the current series of failures. It does if a
-  // probe was among them, or an error that is not retried. Otherwise a probe proves nothing, because only
-  // uploads may be failing.
+  // Whether a successful test GET of the bucket (a probe) ends the current series of failures. True if the
+  // series includes a failed probe or a non-retriable error. Otherwise only uploads may be failing, which a
+  // GET cannot test.
   bool probe_decides = false;
   std::string error = {};  // why the last failed request to the bucket failed
 };

@@ -47,8 +47,8 @@ Task<CallOutcome<std::size_t>> Presence::heartbeat() {
   for (std::string after;;) {
     for (const machine::KvFound& found : page.rows)
       if (found.key != key) ++others;
-    // Returns the number of nodes, including this one, after the last page of rows or if the paging cursor
-    // does not advance.
+    // After the last page of rows, or if the paging cursor is stuck, returns the number of nodes that run the
+    // sink, including this one.
     if (!page.truncated || !page.next_after || *page.next_after <= after) co_return others + 1;
     after = *page.next_after;
     auto next = co_await calls_.kv_one(page_op(names_.sink, after, page_rows_));

@@ -212,8 +212,8 @@ class SchemaLookup {
 
     const std::string key = schema_key(source_, id);
     const AsyncSemaphore::Permit permit = co_await sink_.schema_writes.acquire();
-    // Retries end, because a write conflicts only if another node has stored a schema, and their number is
-    // limited.
+    // Retries storing the schema after a write conflict. The loop is finite, because each conflict means that
+    // another node has stored a schema, and a tenant's schemas are limited in number.
     while (!lease_.lost()) {
       std::vector<machine::KvOp> reads{kv_get(key), kv_get(kSchemaTotalsKey)};
       const auto read = co_await sink_.calls.kv(std::move(reads));

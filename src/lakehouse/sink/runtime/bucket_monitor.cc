@@ -22,8 +22,8 @@ std::int64_t BucketMonitor::failing_for_us() {
 }
 
 // Writes the KV row `key`, with the TTL of a lease, to tell the other nodes whether this one reaches the
-// bucket. A failure is not reported here, because this node's heartbeat then fails too, and the row is
-// written again soon.
+// bucket. A failure is ignored: the row is written again soon, and the sink's heartbeat already reports
+// failing KV writes.
 Task<void> BucketMonitor::announce(std::string key) {
   const LeaseRow row{.instance = sink_.node.instance,
                      .incarnation = make_incarnation(sink_.random),

@@ -105,8 +105,8 @@ Task<RunStop> QueueRun::run() {
 
     if (!stop) stop = cannot_read_;
     if (!stop) {
-      // If the time at which copying of the queue starts cannot be stored, the loop ends without publishing
-      // the queue's status, which must not show a start that is not stored.
+      // Stores the time from which the queue is copied. On failure the loop ends before publish(), so that
+      // the status never shows a start time that a restart would forget.
       stop = co_await record_start();
       if (stop) break;
       stop = co_await account_for_removed_records();
@@ -120,8 +120,9 @@ Task<RunStop> QueueRun::run() {
 }
 
 RunStop QueueRun::end_for_missing_queue() {
-  // Once the tombstones (KV rows that describe the deleted queue's partitions) are gone, its skipped records
-  // cannot be counted again, so the count is carried over.
+  // The count of skipped records is saved for the next queue of this name, but only once the deleted queue's
+  // tombstones (KV rows that describe its partitions) are gone. Until then, each recovery counts those
+  // records again from the tombstones.
   const bool has_tombstones = !tombstones_.keys.empty();
   if (!has_tombstones) context_.skipped_before = context_.row.records_skipped;
 
@@ -161,7 +162,8 @@ Task<std::optional<RunStop>> QueueRun::update_table() {
 // Frees the buffered records while the queue waits for the schema registry. Their upload has not been
 // announced yet, so they can simply be read again afterwards.
 Task<void> QueueRun::free_records() {
-  // Moved out first, because watch() reads `engine_` while another thread destroys the engine.
+  // The engine is destroyed on another thread, so `engine_` is cleared first. Otherwise watch(), which reads
+  // it on this executor, would race with the destruction.
   std::unique_ptr<WindowEngine> engine = std::move(engine_);
   co_await run_long([&] { engine.reset(); });
   context_.row.buffered_bytes = 0;
@@ -388,8 +390,8 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
     auto ended = co_await write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
-  // An expiry also waits if there is still no checkpoint. None can be made while a loss of records is known
-  // that no manifest has reported yet.
+  // The commit that removes expired files is postponed until a checkpoint records that their offsets were
+  // copied. None can be made while a known loss of records is in no manifest yet.
   if (expires && !sequence_.checkpointed() && !engine_->missing()) co_return std::nullopt;
 
   // The bucket is checked before the maintenance commit is announced in the KV store, because from then on it
@@ -727,8 +729,9 @@ Task<void> QueueRun::seek(SeekAction action) {
     }
   }
 
-  // If retention has moved the partition's start up to the offset that the search by time found, it may have
-  // removed the record that was sought. The search then counts as failed.
+  // If retention has meanwhile moved the partition's start up to the offset that the search by time found,
+  // earlier matching records may have been removed. The search then counts as failed, so that they are not
+  // skipped unnoticed.
   const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
   engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }

@@ -201,8 +201,8 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   SinkContext& sink = context_.sink;
   drop_tickets();
   if (holder != last_holder_) context_.log.info("queue_held_elsewhere", {{"owner", holder}});
-  // The lease of a queue that does not exist is released quickly. So if two polls find the same holder, the
-  // queue exists.
+  // A node releases the lease of a nonexistent queue almost at once. So if two successive polls find the same
+  // holder, the queue is taken to exist.
   if (holder == last_holder_) context_.set_absent(false);
   last_holder_ = holder;
 

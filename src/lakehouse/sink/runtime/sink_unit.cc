@@ -180,8 +180,8 @@ Task<bool> SinkUnit::probe_bucket() {
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
     bool reachable = page.ok();
-    // Listing the bucket has failed. A 4xx status means wrong settings or permissions. After any other status
-    // a GET decides whether the bucket is reachable, because the sink can do without LIST.
+    // If LIST got no response or a 4xx status (wrong settings or permissions), the bucket counts as
+    // unreachable. After any other error a GET decides, because the sink can work without LIST.
     if (!reachable && page.error->status != 0 && page.error->status / 100 != 4) {
       const auto error = co_await sink_.store.probe(sink_.unit.prefix);
       reachable = !error;

@@ -61,8 +61,9 @@ Task<Status> GluePublisher::attempt() {
   }
 
   const bool ours = entry && entry->ours;
-  // `glue_k` is the oldest snapshot that readers who come through Glue may still use, so that garbage
-  // collection keeps its files. If Glue has no entry for this table, they hold back nothing.
+  // Records the oldest snapshot that readers may still find through AWS Glue, so that garbage collection
+  // keeps its files. If Glue has no entry for this table, there are no such readers, and the latest snapshot
+  // is recorded.
   context_.glue_k = ours ? iceberg::snapshot_of(entry->metadata).value_or(0) : wanted_.first;
 
   const auto pointer = co_await read_pointer();

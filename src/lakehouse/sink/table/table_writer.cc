@@ -208,8 +208,8 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
     if (error.stop.state == QueueState::fenced || error.stop.continuable)
       co_return tl::unexpected(std::move(error.stop));
 
-    // Any other error leaves the table behind, but does not stop work on the queue, which may have records to
-    // commit. That includes a request to stop, whose `why` is empty.
+    // After any other error the Iceberg table keeps lacking windows until a later retry, but new records are
+    // still committed. An empty `why` means that the task was asked to stop, which is not logged as an error.
     error_ = error.stop.why;
     if (!error_.empty()) context_.log.error("table_behind", {{"reason", error_}, {"retry_ms", 60000}});
     retry_at_us_ = context_.now_us() + kCatchUpRetryUs;
@@ -235,8 +235,9 @@ Task<void> TableWriter::publish() {
   }
   context_.row.table = status;
 
-  // version-hint.text is not written while the table is under an earlier key prefix. If the data directory is
-  // from a backup, the table there may have newer snapshots than this one.
+  // Skips writing version-hint.text if there is no table, the write is not due, or the table is under an
+  // earlier key prefix. After a restore from a backup, the hint under that prefix may name a newer snapshot,
+  // and must not be set back.
   if (status.metadata.empty() || is_under_other_prefix() || context_.now_us() < hint_due_us_) co_return;
   context_.publish();
 

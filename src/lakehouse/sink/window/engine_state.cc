@@ -54,8 +54,8 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
   if (!point.checkpoint || point.checkpoint->k > k) return;
-  // Checkpoint 0 holds offsets after the old records that the start setting `latest` skipped. Ignore it if
-  // the setting has changed to `earliest`, so that those records are copied to the lake after all.
+  // Loads the checkpoint's read offsets. Checkpoint 0 only marks where the start setting `latest` began, so
+  // it is ignored if the setting is now `earliest`; the skipped records are then copied after all.
   if (point.checkpoint->k > 0 || point.checkpoint->t_end <= t_prev)
     table.restore_positions(*point.checkpoint);
 }
@@ -103,8 +103,8 @@ void WindowEngine::State::try_close() {
   if (pass.completed == 0 || !t_prev) return;
   if (draining && (!finish_open || committed_in_drain)) return;
   if (redo) return try_close_redo();
-  // Wait for a fresh listing of the changed partitions if one is needed. A sink that is stopping starts no
-  // new listing, and uses the last one.
+  // No window closes while a new listing of the changed partitions is awaited. A sink that is stopping starts
+  // no listing, so it goes on with the last one.
   if (pass.wanted && !draining) return;
   const bool forced = draining || deleted || relieve_memory_pressure();
   auto decision = decide(detail::Forced{forced});
@@ -130,9 +130,9 @@ void WindowEngine::State::try_close_lost_only() {
   phase = EngineState::intent;
 }
 
-// Closes a window that an earlier run began to commit, with the time bounds that the earlier run recorded.
-// Waits until every record before its end is read, because an earlier upload would overwrite the object with
-// fewer records.
+// Closes a window whose commit was interrupted, with the time bounds that were stored for it. Does nothing
+// until every record before its end has been read; uploading sooner would replace the object in the bucket by
+// one with fewer records.
 void WindowEngine::State::try_close_redo() {
   const std::int64_t end = redo->bounds.t_end;
   if (saturating_sub(pass.last.safe_time, settings.guard_us) < end) return;
@@ -194,8 +194,8 @@ void WindowEngine::State::committed() {
   // Save the partitions' read offsets every `checkpoint_every` windows, but not before the partitions have
   // been listed once: an empty checkpoint would hide an older, useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  // Nor may a checkpoint save offsets beyond records that may be lost, before a committed window has reported
-  // the loss.
+  // No checkpoint is taken while offsets that left the log have yet to be checked for loss. A restart would
+  // resume after them, and the loss would never be reported.
   if (due && pass.completed > 0 && !table.has_unverified_lost())
     next_checkpoint = table.positions(k, closing.t_end);
 }
@@ -236,9 +236,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
       page.safe_time, pass.attempt, from_log_start, t_prev, pass.completed == 0 && (k > 0 || redo),
       unreported_from};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
-  // For the start setting `latest`, choose the start time only now, so that the partitions merged above start
-  // at their ends. The time must follow every skipped record, even one at or after the page's `safe_time`.
-  // Otherwise a later run, which seeks to this time to finish the window, would find different records.
+  // With the start setting `latest`, the start time is chosen only now, after the listed partitions were
+  // positioned at their ends. It must be later than every record that was thereby skipped. Otherwise a node
+  // that repeats the first window, and finds its records by time, would include skipped ones.
   if (!t_prev) {
     t_prev = page.safe_time;
     for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);

@@ -34,8 +34,9 @@ struct DiscoveryPass {
   std::uint64_t rows = 0;
   std::uint64_t completed = 0;  // how many listings of the partitions have been completed since the start
   CompletePass last;
-  // How many more records must be put into windows before a backlog pays for listing the partitions again.
-  // Starts at the size of the last listing, if that had several pages.
+  // While there is a backlog, the partitions are listed again only after this many more records have been put
+  // into windows, which spreads the cost. Starts at the number of partitions in the last listing, or 0 if
+  // that had one page.
   std::uint64_t rows_to_amortize = 0;
   std::optional<std::int64_t> highest_safe;
   std::optional<std::uint64_t> swept;

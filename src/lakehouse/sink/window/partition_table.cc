@@ -193,8 +193,8 @@ void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation,
     skip_trimmed(partition);
     if (!progress && partition.next == before && !partition.caught_up()) partition.parked = true;
   }
-  // If a listing of partitions reported newer records during the fetch, the partition still has records to
-  // read.
+  // If nothing is left to read, the partition is complete up to the time at which the fetch was issued. Even
+  // a fetch that reached the end may leave records, if a listing of partitions reported newer ones meanwhile.
   if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
   reorder(partition);
 }
@@ -208,8 +208,9 @@ void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entr
     return;
   }
   if (partition.next > entry.high_watermark) {
-    // The partition ends before the offset that its listing reported, so it has been recreated. (An offset
-    // restored from a node that is ahead of this one exceeds `last_offset` and is never fetched.)
+    // The partition now ends before the offset that was fetched, so it has been recreated, and the old one's
+    // unread offsets are lost. A lagging replica cannot be the cause, because only offsets that this node has
+    // listed are fetched.
     if (partition.last_offset >= static_cast<std::int64_t>(partition.next))
       record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
     partition.next = entry.high_watermark;
@@ -314,15 +315,15 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   if (partitions_.empty()) return std::nullopt;
   std::int64_t smallest = reading_from().value_or(kForever);
   if (!open_.parked.empty()) smallest = std::min(smallest, open_.parked.begin()->first);
-  // Stop tracking fully read partitions that are known to be read up to the `safe_time` of the last complete
-  // listing. If that listing began after a partition was first seen, it would have reported any unread record
-  // older than that time.
+  // Drops from the set to scan those fully read partitions that are known to have no unread record before
+  // `safe_time`, the time of the last complete listing. That holds for any partition that was known before
+  // the listing began, because the listing would have reported such a record.
   std::erase_if(open_.caught_up, [&](const Partition* partition) {
     return partition->first_seen_attempt < pass.attempt || partition->caught_up_at >= pass.safe_time;
   });
   for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
-  // The fully read partitions that are no longer tracked count as read up to the listing's `safe_time`. Every
-  // later listing covers them too, and no caller needs a higher value.
+  // Fully read partitions that were dropped from the scan above count as read up to the time of the last
+  // complete listing (`safe_time`). That may understate their progress, but no window can end later anyway.
   const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
   INVARIANT(unread + open_.caught_up.size() <= partitions_.size(),
             "{} unread and {} caught up of {} partitions", unread, open_.caught_up.size(),
@@ -458,8 +459,8 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) {
     // Save nothing for a partition whose offset is still being searched for by timestamp. The next node to
     // run this sink searches again.
     if (partition.position_pending) continue;
-    // Save nothing for a partition that is newer than the window and has already lost its first offsets. Its
-    // read offset may be past a loss that only a later window reports.
+    // Save no offset for a partition that was created after this window and whose first records have left the
+    // log. Only a later window can report that loss, and a restart from the saved offset would miss it.
     if (partition.created_at >= t_end && partition.log_start > 0) continue;
     const auto own = partition.buffer.lower_bound(partition.incarnation_start);
     const bool waiting = own != partition.buffer.end();
@@ -515,8 +516,9 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     range.from = named ? restored->second.offset : logged->offset;
     if (range.from <= range.to) add_unverified({range, range.from, true});
   } else {
-    // Nothing is known about this deleted partition, but its last write is recent enough that its last
-    // record, at least, belongs in the lake. Note its offsets as possibly lost.
+    // The sink has no read offset for this deleted partition, but its last write is not older than the
+    // uncommitted time range, so at least its last record belongs in the lake. Its offsets are noted as
+    // possibly lost, to be looked for there.
     add_unverified({range, std::min(row.log_start, range.to)});
   }
 }

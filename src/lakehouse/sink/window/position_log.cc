@@ -7,8 +7,8 @@
 namespace queen::sink::detail {
 namespace {
 
-// A separate object of a checkpoint (a part) holds at most this many times the offset changes that the
-// checkpoint itself may hold.
+// A checkpoint holds a limited number of changed offsets itself, and the rest in separate objects (parts).
+// One part holds up to this many times that number.
 constexpr std::size_t kPartGrowth = 32;
 
 }  // namespace
@@ -90,8 +90,9 @@ void PositionLog::clear_changed() {
 void PositionLog::add_to(Checkpoint& checkpoint, std::size_t inline_max) {
   const bool adds_parts = changed_.size() > inline_max;
   const std::size_t part_max = kPartGrowth * inline_max;
-  // Rewrite all offsets once the stored changes exceed twice the number of partitions. Every stored object
-  // (part) counts as full, which also limits the requests needed to restore the checkpoint.
+  // A checkpoint's offsets are stored as a chain of objects (parts) with changes. Once the chain could hold
+  // twice as many offsets as there are partitions, it is replaced by a fresh copy of all offsets. Counting
+  // each part as full also limits the number of objects to download.
   if (adds_parts && parts_.size() * part_max + changed_.size() > 2 * entries_.size()) {
     parts_.clear();
     changed_.clear();

@@ -24,8 +24,8 @@ class PositionLog {
   static constexpr std::uint64_t kEntryBytes = 58;
 
   enum class Use : std::uint8_t {
-    // From a checkpoint, and the partition has not been listed since. Windows committed after the checkpoint
-    // may have passed the offset.
+    // The offset was loaded from a checkpoint, and its partition has not been listed since. It may be too
+    // low, because windows may have been committed after the checkpoint.
     restored,
     idle,     // the partition has nothing to read, and this offset, which is exact, is all that is kept of it
     tracked,  // the PartitionTable has the partition's full state, including its current offset

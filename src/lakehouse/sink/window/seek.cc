@@ -43,8 +43,8 @@ void Seek::on_response(const FetchedEntry& entry) {
     out_of_range(entry);
     return choose();
   }
-  // An empty response does not narrow the search. Fetch the same offset again, because choose() would move on
-  // to another one.
+  // An empty response does not narrow the search. Returning without choose() makes the caller fetch the same
+  // offset again, up to a limit on the number of fetches.
   if (entry.records.empty()) {
     if (probes_ >= probes_max_) give_up();
     return;

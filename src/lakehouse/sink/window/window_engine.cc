@@ -81,7 +81,8 @@ std::optional<Checkpoint> WindowEngine::checkpoint() {
   INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
   State& s = *state_;
   if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
-  // Drop any checkpoint that is waiting to be written: it may refer to stored objects that this one replaces.
+  // Drop any older checkpoint that is waiting to be written. The one returned here supersedes it, and may
+  // replace the separately stored objects that it refers to.
   s.next_checkpoint.reset();
   return s.table.positions(s.k, *s.committed_end);
 }
