@@ -18,8 +18,9 @@ struct LogEntry : qlog::StoredEntry {
   std::shared_ptr<const void> decoded;
   std::uint64_t bytes = 0;               // the entry's size with payloads, for batching and flow control
   std::optional<Membership> membership;  // set only if the entry changes the cluster's membership
-  // The trailer of each log record of this entry: the previous entry's term and the cluster's secret, which a
-  // repair uses to recognise records. Consensus sets it before the write, and only the log writer reads it.
+  // Written at the end of each log record of this entry: the previous entry's term, and a secret by which a
+  // repair tells real records from look-alikes in a payload. Consensus sets it before the write, and only the
+  // log writer reads it.
   mutable qlog::Stamp stamp;
 };
 using EntryPtr = std::shared_ptr<const LogEntry>;

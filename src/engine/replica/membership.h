@@ -32,10 +32,10 @@ struct Membership {
   // The highest version of the data format that log entries may use. Every member can read it.
   std::uint32_t data_version = 0;
   std::vector<Member> members;  // sorted by ascending node id
-  // A secret that is written at the end of every later log record, so that a repair can tell real records
-  // from imitations in a payload; see qlog::Stamp. It is set once, when the data version reaches
-  // kKafkaStorageVersion. Never show it to a client, nor the directory ids, from which the cluster's first
-  // members derive it.
+  // A secret that ends every log record written after it is set, so that a repair can tell real records from
+  // imitations in a payload; see qlog::Stamp. It is set once, when the cluster's data format reaches
+  // kKafkaStorageVersion. Never show it to a client. The same goes for the ids of the members' data
+  // directories, from which the first members derive it.
   std::uint64_t marker = 0;
   bool operator==(const Membership&) const = default;
 

@@ -43,9 +43,9 @@ RequestResult<Bytes> plaintext_copy(const ReplicaContext& context, std::string_v
                                     const query::Message& message);
 
 // Reads from the log the offset ranges in `lookups` whose messages `ack` must copy into dead letters, or
-// which are past retention and kept only by a lease. Leaves in `lookups` the other ranges and those that the
-// log lacks, for the caller to read. Blocks on the disk. Errors: internal (the log cannot be read),
-// encryption_key_missing.
+// which retention has removed but a lease keeps on disk. The caller must read the ranges that stay in
+// `lookups`: all others, and those that the log lacks. Blocks on the disk. Errors: internal (the log cannot
+// be read), encryption_key_missing.
 RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckCommand& ack,
                                 std::vector<machine::ColdRead>& lookups);
 

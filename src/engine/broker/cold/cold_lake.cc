@@ -81,13 +81,13 @@ Task<RequestResult<void>> ColdLake::serve(machine::PopCommand& pop, const machin
     if (!chosen.empty()) lookups = std::move(chosen);
   }
 
-  // Drop what was read for the earlier attempts of this pop. The planner leased nothing with it, and the
-  // command would otherwise grow with every attempt.
+  // Drop the data that was read for earlier attempts of this pop. Those attempts leased no messages, and the
+  // pop's command, which carries the data, would otherwise grow with every attempt.
   pop.cold.appends.clear();
   std::erase_if(pop.cold.covered, [](const ColdData::Range& range) { return range.from <= range.to; });
-  // Each range left in `covered` is an empty one that marks a partition whose read failed. To bound the
-  // command's size, keep only the newest marks: the planner resumes its search after the partition marked
-  // last.
+  // The most partitions that a pop remembers as unreadable from the lake, to bound its command's size. Each
+  // is an empty range in `covered`, which has no others by now. The newest are kept, because the planner
+  // resumes its search after the one that failed last.
   constexpr std::ptrdiff_t kUnreadableMax = 128;
   if (auto& marks = pop.cold.covered; std::ssize(marks) > kUnreadableMax)
     marks.erase(marks.begin(), marks.end() - kUnreadableMax);
@@ -136,9 +136,9 @@ Task<RequestResult<void>> ColdLake::serve_sizes(machine::PopCommand& pop, std::v
   co_return out;
 }
 
-// Finds the partitions after `expired` that the pop would try next and whose messages have expired even from
-// the lake, and marks them for the planner to skip. Such partitions tend to be neighbours, and skipping them
-// one at a time would cost a log entry each.
+// `expired` is a partition whose requested messages have expired even from the lake. Finds more such
+// partitions among those that the pop would try next, and marks them for the planner to skip. They tend to be
+// neighbours, and skipping them one at a time would cost a log entry each.
 Task<void> ColdLake::skip_expired_after(machine::PopCommand& pop, const query::PartitionHistory& expired) {
   const auto next_ready = [&](Pid after) -> std::optional<Pid> {
     const auto view = context_.store.read();
@@ -175,8 +175,8 @@ Task<RequestResult<void>> ColdLake::serve(machine::AckCommand& ack, std::vector<
   co_return RequestResult<void>();
 }
 
-// Reads the partition's messages from the lake in growing pieces, until every item of the ack is found, the
-// offset range ends, or eight reads' worth of bytes have been read.
+// Searches the lake for the partition's messages that `ack` names. Reads growing pieces until all are found,
+// the offset range ends, or the total reaches eight times the byte limit of one read.
 Task<RequestResult<void>> ColdLake::serve_hashes(machine::AckCommand& ack, query::PartitionHistory partition,
                                                  DeadLetterCopies& copies) {
   copies.begin(partition.pid);

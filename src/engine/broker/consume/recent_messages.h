@@ -82,7 +82,8 @@ class RecentMessages {
   // key, and that append is then read from the log.
   struct alignas(64) Set {
     static constexpr std::size_t kWays = 8;
-    // Newest first. A key is the position of a cached append, followed by 8 bits of its hash; 0 = free.
+    // The set's entries, newest first; 0 = free. Each has the position of an append in the cache, followed by
+    // 8 bits of the hash of its partition id and offset.
     std::array<std::uint64_t, kWays> keys{};
   };
   struct Block {

@@ -46,8 +46,9 @@ using QueueTag = std::uint16_t;
 
 struct IdEntry {
   static constexpr unsigned kOffsetBits = 48;
-  std::uint64_t key = 0;    // a hash of the partition id and the transaction id
-  std::uint64_t place = 0;  // the QueueTag in the high 16 bits, and the message's offset in the low 48
+  std::uint64_t key = 0;  // a hash of the partition id and the transaction id
+  // Packs the low 16 bits of the queue's id (its QueueTag) above the 48 bits of the message's offset.
+  std::uint64_t place = 0;
 
   static IdEntry of(std::uint64_t key, QueueTag tag, std::uint64_t offset);
   QueueTag tag() const { return static_cast<QueueTag>(place >> kOffsetBits); }

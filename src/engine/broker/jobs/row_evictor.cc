@@ -25,9 +25,9 @@ Task<void> RowEvictor::run(Job& job) {
     // Do not extend the deduplication index while the disk limit is reached. The remaining space is for acks
     // and deletions, and pushes, which need the index, are refused anyway.
     if (host_.storage_full()) continue;
-    // Rows that an eviction had to leave in memory (`held_bytes_`) are exempt from the budget, so only new
-    // rows trigger another eviction. Under memory pressure no new rows arrive, so end the exemption after a
-    // while to force a retry.
+    // The metadata that the last eviction had to leave in memory (`held_bytes_`) does not count towards the
+    // memory budget, so only new pushes trigger another eviction. Under memory pressure pushes are refused,
+    // so count it again after a while to force a retry.
     if (host_.memory_pressure() && context_.clock.mono_us() >= held_at_us_ + kHeldRetryUs) held_bytes_ = 0;
 
     advance_marks();
@@ -64,9 +64,9 @@ Result<bool> RowEvictor::update_index() {
   // their budget. Followers can then read the ids from those rows before the leader evicts them, and need not
   // read the logs.
   const bool due = counted_bytes() > budget() - budget() / 8 && context_.settings.retention.rows_window;
-  // If the in-memory rows of appended batches have dropped well below their budget, assume that the leader
-  // has evicted them; a follower gets no other notice. Reset the time before which rows are evicted, so that
-  // a new one is chosen.
+  // If the in-memory metadata of pushed batches has dropped well below its budget, assume that the leader has
+  // evicted its older half; a follower gets no other notice. Forget the time that bounded that half, so that
+  // a new one is chosen for the next eviction.
   if (std::exchange(was_due_, due) && !due) older_half_us_ = 0;
 
   const std::int64_t needed_us = due ? std::max(evicted_before, older_half_us_) : evicted_before;
@@ -94,9 +94,9 @@ std::uint64_t RowEvictor::counted_bytes() {
   return bytes - held_bytes_;
 }
 
-// Evicts from memory the older half of the store's rows of appended batches, in several commands. Returns
-// false if one failed. Small commands keep the latency of clients low. Large ones can take tens of megabytes
-// each, and are used only while small ones do not keep up with the pushes.
+// Evicts from memory the older half of the metadata of pushed batches, by submitting several commands.
+// Returns false if one failed. Each command normally evicts little, to keep the latency of clients low. While
+// eviction lags behind the pushes, the commands are larger and can take tens of megabytes each.
 Task<bool> RowEvictor::evict(Job& job) {
   static_assert(kDefaultBounds.evicted_rows_behind <= machine::EvictRowsCommand::kRowsMax);
   const Bounds& bounds = context_.settings.bounds;

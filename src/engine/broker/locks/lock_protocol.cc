@@ -209,8 +209,9 @@ LockBatch::LockBatch(std::vector<LockOp> ops, Random& random)
           [this, i](LockResult result) { results_[i] = std::move(result); });
 }
 
-// If any lock operation needs a KV read, the command has only the reads, and the writes are postponed. They
-// can then share one command with the writes that follow from those reads.
+// Builds the next KV command for the batch's lock operations, or returns nullopt if none needs one. While any
+// of them needs a read, the command has only reads. The writes wait, so that they can share one command with
+// the writes that follow from those reads.
 std::optional<machine::KvCommand> LockBatch::next_command() {
   const bool writes =
       std::ranges::none_of(requests_, [](const Request& one) { return one.done && !one.writes; });

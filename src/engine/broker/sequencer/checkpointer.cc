@@ -68,8 +68,8 @@ bool Checkpointer::nothing_changed() const {
 }
 
 Checkpointer::Running Checkpointer::begin_delta() {
-  // Number the new checkpoint before reading any state. A thread that still saw the previous number in
-  // checkpoints_begun() relies on this checkpoint to include the changes that it had made until then.
+  // Increment the count of begun checkpoints before reading any state. A thread that changes the state and
+  // then sees the old count in checkpoints_begun() relies on this checkpoint to include its change.
   const std::uint64_t number = checkpoints_begun_.fetch_add(1, std::memory_order_acq_rel) + 1;
   const auto files = logs_.take_changed_files();
   const auto store_lock = store_.write_lock();

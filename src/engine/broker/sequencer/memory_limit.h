@@ -22,8 +22,8 @@ class MemoryLimit {
   bool refuses_growth() const { return reached() || short_voter_.load(std::memory_order_relaxed) != 0; }
   // Returns the process's memory usage as of the last check().
   std::uint64_t used_bytes() const { return used_bytes_; }
-  // The memory that one checkpoint may take: half of the free memory. Usage above `high_pct` is not counted,
-  // so the budget does not shrink further once the limit is reached.
+  // Returns the memory that one checkpoint may take: half of what the process has left. Usage above
+  // `high_pct` percent, where writes are refused, is not counted, so the result stops shrinking there.
   std::uint64_t checkpoint_budget_bytes() const;
   // The memory that new rows may take. It is 0 while refuses_growth() is true.
   std::int64_t free_bytes() const;

@@ -7,12 +7,13 @@
 
 namespace queen::machine {
 
-// The flags that record the encryption keys of a Raft group (docs/formats/encryption.md).
+// The name prefix of the replicated flags that record, for each encryption key of a Raft group, whether it is
+// in use or lost (docs/formats/encryption.md).
 inline constexpr std::string_view kKeyFlagPrefix = "encryption_key/";  // followed by the key id
 inline constexpr std::string_view kKeyInUse = "in_use", kKeyLost = "lost";
-// A conditional value for an encryption key's flag, followed by the ids of the keys that the node holds,
-// separated by spaces. A FlagCommand with it sets the flag to kKeyInUse only if the node holds every key in
-// use. Otherwise it fails with encryption_key_missing, and the error text is the id of a missing key.
+// Begins a FlagCommand's value that marks an encryption key as in use, but only if the requesting node holds
+// every key that is already in use. The ids of the node's keys follow, separated by spaces. If a key is
+// missing, the command fails with encryption_key_missing, and the error text is that key's id.
 inline constexpr std::string_view kKeyInUseIfHeld = "in_use ";
 
 // Sets or clears a feature flag.

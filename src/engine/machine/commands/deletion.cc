@@ -35,7 +35,8 @@ class PurgeStep {
   TenantPurgeOutcome run() {
     out_.found = tenant_has_rows(cycle_.view, tenant());
     if (kPurgedFirst.any([this](const auto& table) { return remove_first(table); })) return out_;
-    // The rows left by deleted partitions name no tenant, so those of all tenants have to be deleted first.
+    // Deleted partitions leave rows for garbage collection that do not say which tenant they belong to. To be
+    // sure that this tenant's are gone, collect those of all tenants first.
     if (plan(cycle_, command_, GarbageCommand{}).more) return out_;
 
     remove_first(store::kQuotas);
@@ -82,8 +83,8 @@ class PurgeStep {
   }
   bool remove(Keyspace table, const store::QueueKey& key) {
     if (table == Keyspace::eph_config) return emit(EphemeralConfigDelete{key.tenant, key.queue});
-    // Remember the partitions that one step of the queue's deletion can remove, to count afterwards how many
-    // are gone.
+    // List the partitions that the QueueDeleteCommand below may remove. Those that are gone afterwards are
+    // counted in the outcome.
     const auto pids =
         partitions_of(cycle_.view, key.tenant, key.queue, 0, ~0ULL, cycle_.bounds.deletion_rows);
     plan(cycle_, command_, QueueDeleteCommand{key.queue, 0});
@@ -207,8 +208,8 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
 
   DeleteChunk chunk;
   chunk.limit = static_cast<std::uint32_t>(cycle.bounds.deletion_rows);
-  // Take at most half as many deleted partitions as this command may delete rows. Each has left a row or two
-  // at least, so the command would rarely get to any more.
+  // Limit how many deleted partitions this command cleans up after. Each has left at least a row or two in
+  // the store, so the limit on deleted rows would rarely let it reach more than half that many partitions.
   const std::size_t pids_max = chunk.limit / 2;
   store::kGarbage.each(cycle.view, {}, [&](const store::PidKey& key) {
     chunk.pids.push_back(key.pid);

@@ -18,12 +18,14 @@ namespace {
 using store::ErasureRow, store::ErasureStage, store::LakeErasureState;
 
 constexpr std::int64_t kReceiptLifetimeUs = kSecondUs * 86'400 * 365;
-// How long the KV row that lists messages made from possibly erased data (DerivedMessages) is kept for a sink
-// that cannot reach its bucket. The tombstones of deleted partitions are kept as long.
+// How long the broker remembers which messages it created from old timers, dead letters or open transactions
+// (DerivedMessages). A sink that cannot reach its bucket has this long to repeat the erasures that a restore
+// has undone, and so remove those messages too. The tombstones of deleted partitions are kept as long.
 constexpr std::int64_t kDerivedLifetimeUs = kSecondUs * 86'400 * 30;
 
-// Returns the list, from the KV row `key`, of messages that the broker has made from possibly erased data.
-// The list is empty if the row was last written before `since`.
+// Returns the list, from the KV row `key`, of a partition's messages that the broker created from old timers,
+// dead letters or open transactions, which a restore may have brought back after their erasure. The list is
+// empty if the row was last written before `since`.
 DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const std::string& key,
                              std::int64_t since = 0) {
   const auto row = sink_row(cycle.view, tenant, key);
@@ -31,8 +33,8 @@ DerivedMessages find_derived(const Cycle& cycle, std::string_view tenant, const 
   return wire::from_json<DerivedMessages>(row->value, key).value_or(DerivedMessages());
 }
 
-// Adds a time range of messages made from possibly erased data to `runs`. If the list is full, its last range
-// is extended instead, to cover the new one and any messages between the two.
+// Appends `run`, a time range of messages that were created from stored data such as timers, to `runs`. If
+// the list is full, its last range is extended instead, to cover the new one and any messages in between.
 void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run& run) {
   if (runs.size() < DerivedMessages::kRunsMax) return runs.push_back(run);
   DerivedMessages::Run& last = runs.back();
@@ -41,8 +43,8 @@ void add_run(std::vector<DerivedMessages::Run>& runs, const DerivedMessages::Run
   last.through = std::max(last.through, run.through);
 }
 
-// Stores an erasure's row. The key includes the erasure's stage, so if `row` has reached another stage than
-// `key` names, the row under the old key is deleted.
+// Stores the record of an erasure of a partition's data. Its key says whether the erasure is still running,
+// so if that has changed in `row`, the record moves from `key` to a new key.
 void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   if (key.stage != row.stage()) cycle.emit(ErasureSet{key, std::nullopt});
   key.stage = row.stage();
@@ -50,8 +52,8 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
   cycle.emit(ErasureSet{std::move(key), std::move(row)});
 }
 
-// Returns whether the erasure of a partition needs a function of its own to delete from the table. Cursors,
-// transaction ids and compacted records need none, because delete_messages() handles them.
+// Returns whether erasing a partition's data needs a dedicated function to delete its rows from `table`. The
+// tables of cursors, transaction ids and compacted records need none, because delete_messages() handles them.
 constexpr bool needs_erasing_step(const store::AnyTable& table) {
   return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
          table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases;
@@ -94,9 +96,9 @@ class EraseStep {
     for (const Step& step : kSteps)
       if (pid_ || step.keyspace == Keyspace::timers || step.keyspace == Keyspace::staged) (this->*step.run)();
 
-    // Leave the messages to a later step while the partition has other rows: a remaining timer, for example,
-    // could still push erased data. Also wait until the rows of all deleted partitions are gone, because one
-    // of those may have had the same name.
+    // The partition's messages are erased last, so leave them to a later command while it has timers or other
+    // data left: a timer could still push erased data. Also wait until garbage collection has cleaned up
+    // after all deleted partitions, because one of those may have had the same name.
     if (out_.cursor.next_timer || staged_left() || rows_left_ == 0) return out_;
     const GarbageOutcome garbage = plan(cycle_, command_, GarbageCommand{});
     if (garbage.more) return out_;
@@ -107,10 +109,10 @@ class EraseStep {
   }
 
  private:
-  // For an erasure that is repeated after a restore: moves the cutoff time `before_` past the messages that
-  // the broker has since made from erased data, such as fired timers. Only a partition's oldest messages can
-  // be removed, so this stops at the first message that must stay. If such derived messages may follow that
-  // one, it sets `derived_kept_`, which the erasure's receipt reports.
+  // A restore can bring back erased data, such as a timer, from which the broker then creates new messages.
+  // When the erasure is repeated, this moves its cutoff time `before_` past those messages. Only a
+  // partition's oldest messages can be removed, so it stops at the first unrelated one. If messages to erase
+  // may follow that one, it sets `derived_kept_`, which the erasure's receipt reports.
   void extend_repetition(const std::optional<ErasureRow>& earlier) {
     const std::int64_t original = *body_.before;
     const std::int64_t latest = std::max(cycle_.now, cycle_.log.max_created_at_us);
@@ -123,9 +125,9 @@ class EraseStep {
       if (!derived_kept_) before_ = run.through + 1;
     }
 
-    // The record of messages made from older data (such as fired timers) is complete only if it began before
-    // the original erasure. Otherwise, report any later message or dead letter of a timer as possibly made
-    // from erased data.
+    // The list of messages created from stored data, such as fired timers, is complete only if tracking began
+    // before the original erasure. Otherwise any later message, and any dead letter of a timer, may contain
+    // erased data, and the erasure's receipt must say so.
     if (notes_begin_at() < original) return;
     const auto pid = store::pid_of(cycle_.view, command_.tenant, body_.queue, body_.partition);
     derived_kept_ =
@@ -134,9 +136,9 @@ class EraseStep {
         (pid && store::kDlqByPos.count(cycle_.view, store::kDlqByPos.prefix(*pid, kTimerGroup), 1) > 0);
   }
 
-  // Returns the time since which note_derived() has recorded the messages made from possibly erased data. It
-  // records them only once a sink has both started and registered for the queue, so this is the later of
-  // those two times.
+  // Returns the time since which note_derived() has tracked the queue's messages that were created from
+  // stored data, such as fired timers. Tracking needs a sink that has both started and registered for the
+  // queue, so this is the later of those two times.
   std::int64_t notes_begin_at() const {
     const auto created = [this](std::string_view key) {
       const auto row = sink_row(cycle_.view, command_.tenant, key);
@@ -152,13 +154,13 @@ class EraseStep {
 
   // Returns whether the erasure removes a message with this timestamp.
   bool covers(std::int64_t time) const { return !before_ || time < *before_; }
-  // Returns whether the erasure removes a row, such as a timer, with this timestamp. Rows can be erased one
-  // by one, so the command's own cutoff applies, not the later one that extend_repetition() sets for
-  // messages.
+  // Returns whether a timer, dead letter or open transaction with this timestamp is old enough to be erased.
+  // They can be erased one by one, so the command's own cutoff time applies, not the later one that
+  // extend_repetition() may set for messages.
   bool covered_originally(std::int64_t time) const { return !body_.before || time < *body_.before; }
-  // Returns whether the erasure has yet to examine records of open Kafka transactions. It skips them if it
-  // already reports that erased data may remain (`derived_kept_`): a transaction may then mix records from
-  // before a restore with newer ones that must stay, and the two cannot be told apart.
+  // Returns whether the erasure has yet to search open Kafka transactions for records to remove. The search
+  // is skipped if the receipt already warns that erased data may remain (`derived_kept_`): a transaction may
+  // then mix records that a restore brought back with newer ones that must stay, and they look the same.
   bool staged_left() const { return writes_row_2_ && !derived_kept_ && out_.cursor.next_transactor; }
   store::ErasedCounts& removed() { return out_.cursor.removed; }
 
@@ -166,9 +168,9 @@ class EraseStep {
     if (body_.before > cycle_.now)
       return RequestError{ErrorCode::retry, "the erasure is dated after the log's time; check the clock"};
 
-    // An erasure that is repeated after a restore skips the checks below, including the limit on running
-    // erasures. The sink completes no erasure until it has repeated all of them, so that limit could block it
-    // for ever.
+    // An erasure that a sink repeats after a restore from a backup skips the checks below, including the
+    // limit on running erasures. No running erasure can finish until the sink has repeated all earlier ones,
+    // so refusing a repetition because of that limit could be a deadlock.
     if (body_.before) return std::nullopt;
     if (!body_.whole_partition)
       if (auto error = check_partition_is_entity(cycle_.view, command_.tenant, body_.queue, body_.partition))
@@ -211,9 +213,9 @@ class EraseStep {
     return first.has_value();
   }
 
-  // In a compacted topic, the cutoff of an erasure that is repeated after a restore can fall among the
-  // compacted records (the base). Returns the base if it has records both before and after the cutoff. If it
-  // has only later ones, sets `end_` to its start.
+  // Returns the description of the partition's compacted records if the erasure must remove only the older
+  // ones among them, which happens only when it is repeated after a restore. If they are all newer than its
+  // cutoff time, sets `end_`, the first offset to keep, to their start.
   std::optional<store::BaseRow> base_to_split() {
     if (!pid_ || end_ > partition_.log_start) return std::nullopt;
     const auto base = store::kBases.get(cycle_.view, *pid_);
@@ -223,9 +225,9 @@ class EraseStep {
     return std::nullopt;
   }
 
-  // Marks the compacted records before the erasure's cutoff as erased, which hides them from readers at once.
-  // The erasure goes on only after the log cleaner has removed them, so that their blocks are unused by the
-  // time the nodes purge their files.
+  // Hides from readers the compacted records that are older than the erasure's cutoff time, and leaves it to
+  // the log cleaner to remove them. Until it has, further calls fail with `retry`. Otherwise the records
+  // would still be in use when the nodes remove erased data from their files.
   RequestResult<EraseOutcome> await_cleaner(store::BaseRow base) {
     if (base.erased_before >= *before_)
       return RequestError{ErrorCode::retry, "the log cleaner is removing the erased records; retry"};
@@ -235,9 +237,10 @@ class EraseStep {
     return out_;
   }
 
-  // Sets `removal_` to the range and size of the messages to erase. Returns false if that needs a read from
-  // disk, or if they are too many for one step, in which case it removes some of them. Only an erasure
-  // repeated after a restore has to add up sizes, because a new erasure removes all messages.
+  // Sets `removal_` to the offset range and size of the messages to erase. Returns false if another command
+  // must continue: because sizes must be read from disk, or because there are too many messages, in which
+  // case it removes some now. Sizes are added up only if the erasure keeps newer messages, as it may when it
+  // is repeated after a restore.
   bool measure_messages() {
     if (!pid_) return true;
     ColdRead cold_read;
@@ -295,8 +298,9 @@ class EraseStep {
       std::uint64_t number = stored.encoded_key == from ? first : 0;
       for (; number < end && bytes < cycle_.bounds.erase_scan_bytes; ++number)
         bytes += rewrite_staged({command_.tenant, "", transactor.producer.id, number}, rewrites);
-      // The transactional id's own row counts towards the scan's byte limit only after the rows of its open
-      // transaction. Otherwise a large row could use up the limit in every step before any progress is made.
+      // Count the size of the Kafka producer's own row towards the scan's byte limit only now, after its
+      // transaction's records were scanned. If it counted first, a large row could use up the limit in every
+      // command, and the scan would never advance.
       if (bytes < cycle_.bounds.erase_scan_bytes) {
         bytes += stored.encoded_key.size() + stored.value.size();
         return true;
@@ -308,9 +312,9 @@ class EraseStep {
     store::kTransactors.each(cycle_.view, store::kTransactors.prefix(command_.tenant), from, visit);
 
     for (StagedInsert& rewrite : rewrites) {
-      // Reset the count of records that the transaction has staged for the partition. Produce predicts a
-      // record's offset as the partition's end plus that count, and must never predict too high, as it would
-      // by counting erased records.
+      // Reset the count of records that the open transaction holds for the partition. A Produce response
+      // predicts a record's offset as the partition's end plus that count. The prediction must never be too
+      // high, as it would be if erased records still counted.
       store::SequenceKey key{command_.tenant, rewrite.key.producer_id, body_.queue,
                              partition_number(body_.partition).value_or(-1)};
       if (auto row = store::kSequences.get(cycle_.view, key); row && std::exchange(row->staged, 0) > 0)
@@ -320,12 +324,12 @@ class EraseStep {
     }
   }
 
-  // If this row of an open Kafka transaction has records of the erased partition, adds a copy without them to
-  // `rewrites`. Returns the bytes to count towards Bounds::erase_scan_bytes.
+  // Looks at the batch of records that an open Kafka transaction has stored under `key`. If some are for the
+  // partition being erased, adds a copy without them to `rewrites`. Returns the bytes scanned.
   std::size_t rewrite_staged(store::StagedKey key, std::vector<StagedInsert>& rewrites) {
     const auto value = store::kStaged.find(cycle_.view, key);
-    // Skip a row that holds committed offsets instead of records. Its key includes a consumer group, so the
-    // lookup without one has not found it.
+    // Nothing is found if this item of the Kafka transaction holds a consumer group's offsets instead of
+    // records, because its key then also has the group's name. Such an item has nothing to erase.
     if (!value) return kCommandBytes;
     auto row = store::kStaged.row_of(*value);
     const auto erased = std::erase_if(row.appends, [&](const store::StagedAppend& append) {
@@ -344,8 +348,8 @@ class EraseStep {
     const auto visit = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
       if (at.offset >= end_) return true;
       for (const Uuid& id : ids) {
-        // The dead letter of a timer has no offset, so an erasure that is repeated after a restore removes it
-        // only if it failed before the erasure's cutoff.
+        // A failed timer's dead letter has no offset to compare, so use the time of its failure: an erasure
+        // that is repeated after a restore keeps it if it failed after the original erasure.
         const bool is_later =
             at.offset < 0 &&
             !covered_originally(
@@ -394,9 +398,9 @@ class EraseStep {
     emit_all(std::move(deletions), removed().stream_state);
   }
 
-  // Moves every cursor past the erased messages. It also ends a lease that includes any of them, even one
-  // that a partial ack has settled, because the lease pins their records. And it clears a recorded failure,
-  // whose error text may quote the message.
+  // Moves every cursor past the erased messages. Ends each lease whose range includes one, even one that is
+  // already acked, because a lease keeps its messages on disk. Also clears the recorded failure of an erased
+  // message, because the error text may quote it.
   void move_cursors() {
     std::vector<CursorSet> moves;
     cycle_.view.each_cursor(*pid_, [&](const store::Group& group, const store::CursorRow& cursor) {
@@ -432,8 +436,8 @@ class EraseStep {
   void finish(const std::optional<ErasureRow>& earlier) {
     ErasureRow& row = out_.row.emplace();
     row.partition = body_.partition;
-    // `before` is the cutoff: older data counts as erased. For a new erasure it is the timestamp that a push
-    // to the partition would get now.
+    // Store the erasure's cutoff time: older data counts as erased. A repeated erasure already has one. A new
+    // erasure takes the timestamp that a push to the partition would get now.
     row.before = before_.value_or(
         std::max(cycle_.now, pid_ ? partition_.last_created_at + 1 : cycle_.partition_created_min));
     row.partition_created_at = pid_ ? partition_.created_at : row.before;
@@ -452,8 +456,8 @@ class EraseStep {
       row.lake.state = LakeErasureState::kept;
 
     const ErasureStage stage = earlier ? earlier->stage() : ErasureStage::running;
-    // This erasure replaces an earlier one that is still running, as when a request is retried. The receipt
-    // counts what both have removed.
+    // If an earlier erasure of the partition is still running, as when a request is retried, this one
+    // replaces it. Add its counts of removed data, so that the client gets the total of both.
     if (earlier && stage == ErasureStage::running) {
       if (row.staged) *row.staged += earlier->staged.value_or(0);
       boost::mp11::mp_for_each<
@@ -532,9 +536,9 @@ std::int64_t last_message_time(const View& view, std::string_view tenant, std::s
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run) {
   if (run.oldest >= cycle.node_started_at) return;
-  // Record nothing if no sink runs, or if the sink has already repeated the erasures that its bucket lists,
-  // since no repetition will then need the record. The sink creates this KV row before it repeats them and
-  // rewrites it afterwards, so a rewrite since this node's start means that it is done.
+  // Messages created from stored data are tracked only so that a sink can erase them when it repeats past
+  // erasures after a restore. So skip this if no sink runs, or if it has finished repeating them. The sink
+  // rewrites this KV row when it finishes, so an update since this node's start shows that.
   const auto synced = sink_row(cycle.view, tenant, kErasureSyncKey);
   if (!synced || synced->updated > std::max(cycle.node_started_at, synced->created)) return;
   if (data_version(cycle.view) < kErasureRow2Version || sinks_with_lake(cycle.view, tenant, queue).empty())
@@ -560,13 +564,13 @@ void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view que
                           ? std::nullopt
                           : store::append_at(cycle.view, dead_letter.pid, dead_letter.offset);
 
-  // The timestamp of the dead letter's original message may no longer be in memory. Then all that is known is
-  // that the message preceded its failure.
+  // Note how old the data in the replayed dead letter is. If the timestamp of its original message is no
+  // longer in memory, assume any time up to the message's failure.
   DerivedMessages::Run copy{.after = after, .oldest = 0, .newest = dead_letter.failed_at};
   if (append) {
     copy.oldest = copy.newest = append->created_at;
-    // The dead letter's message may itself have been made from older data, such as a timer. The replayed copy
-    // then counts as made from that same data.
+    // The broker may have created the dead letter's message from still older data, such as a timer. The
+    // replayed copy then gets that data's age, so that an erasure of the data covers the copy too.
     const auto derived = find_derived(cycle, tenant, derived_key(queue, partition));
     for (const DerivedMessages::Run& run : derived.runs)
       if (run.after < append->created_at && append->created_at <= run.through)

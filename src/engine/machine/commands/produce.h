@@ -51,8 +51,9 @@ struct ProduceBatch {
   PushCommand push = {};
   // The timestamp that the broker has given the records (LogAppendTime), or -1.
   std::int64_t append_time_ms = -1;
-  // Set if a record's key was given a new partition by the older rule for naming partitions, under which two
-  // keys can share one. The batch must be sent again if has_distinct_key_names() has become true since.
+  // Set if a record's partition is new and was named after the record's key by the legacy rule, which can
+  // give two keys the same name. If the cluster has since switched to distinct names, the batch must be sent
+  // again.
   bool shares_key_names = false;
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
@@ -124,12 +125,12 @@ struct ProducerCommand {
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
-  // Only `init` is refused when the node is full. A commit only moves records that Produce has already
-  // accepted, and must not fail for lack of space. Adding offsets must not wait for admission control, or the
-  // consumer group could rebalance between their validation and their storage.
+  // Returns whether the command counts as adding data, and so is subject to admission control and refused
+  // when the node is full. A commit does not count, because it only moves records that were already accepted.
+  // Nor does adding offsets: if that waited, the consumer group could rebalance after they were validated.
   bool grows() const { return step == Step::init; }
-  // No memory limit refuses a commit or an abort: the transaction's records were charged to the tenant when
-  // they were produced, and its end frees them.
+  // Returns which memory limit applies to the command. None applies to a commit or an abort: the
+  // transaction's records were charged to the tenant when they were produced, and its end frees them.
   ChargedUpTo charged_up_to() const {
     return step == Step::commit || step == Step::abort ? ChargedUpTo::unlimited : ChargedUpTo::limit;
   }

@@ -66,8 +66,9 @@ void StreamsCyclePlanner::end_lease(store::CursorRow& row, std::int64_t first) {
 
 void StreamsCyclePlanner::delay_retry(store::CursorRow& row) const {
   constexpr std::string_view kError = "a streams cycle failed";
-  // A streams query does not report which message of its batch failed, so none can become a dead letter. The
-  // retry limit therefore applies only if the queue is set to block the partition after the last attempt.
+  // A stream-processing query does not report which message of its batch failed, so none can be moved to the
+  // dead letters. Retries are therefore unlimited, unless the queue is set to block a partition whose retries
+  // are used up.
   if (queue.row && holds_exhausted(*queue.row)) {
     const std::int64_t first = std::max(row.committed + 1, row.attempt_offset.value_or(0));
     if (retries_left(*queue.row, row) == 0)
@@ -213,8 +214,8 @@ StreamsClaimOutcome plan(Cycle& cycle, const Command& command, const StreamsClai
     result.status = claim_status(cycle.view, cycle.view.partition(pid).value(), cursor, cycle.now);
     if (queue->row && (queue->row->pauses.stops(group.view()) || queue->row->pauses.stops(pid)))
       result.status = StreamsClaimOutcome::Status::busy;
-    // This lease delivers no message, but it counts towards the group's maxConcurrency, so the partition is
-    // reported as busy once that limit is reached.
+    // A stream-processing query leases the partition here without taking messages. That lease still counts
+    // towards the group's maxConcurrency, so report the partition as busy if the limit is reached.
     if (result.status == StreamsClaimOutcome::Status::claimed &&
         store::allowance_of(cycle.view, *queue, group, cycle.now).partitions == 0)
       result.status = StreamsClaimOutcome::Status::busy;

@@ -38,7 +38,8 @@ struct Position {
   // The next offset to read: at least 0, and possibly past the end. nullopt deletes the cursor.
   std::optional<std::int64_t> offset;
   std::string metadata;
-  Subscription subscription;  // where the group starts in other partitions, if it is not registered yet
+  // If this call registers the group on the queue: where the group starts to read the other partitions.
+  Subscription subscription;
   // Set for the committed offset of a Kafka consumer group. Codes: conflict, if a group of that name pops
   // from the queue.
   bool kafka = false;
@@ -86,7 +87,8 @@ struct TransactionOutcome {
   PushOutcome push;
   KvOutcome kv;
   TimersOutcome timers;
-  // Nothing changed, because one of `acks` needs data from disk; read it and resubmit.
+  // Set if the transaction did not run, because one of its acks needs data from disk. The caller must read
+  // that data and submit the transaction again.
   bool undecided = false;
 };
 BOOST_DESCRIBE_STRUCT(TransactionOutcome, (), (reason, error, acks, push, kv, timers, undecided))

@@ -19,7 +19,9 @@ namespace queen::machine {
 struct ColdRead {
   enum class Kind : std::uint8_t {
     start,  // find the first message at or after `since_us`, where a consumer group starts
-    due,  // find the first message at or after `since_us`, which is the first whose delivery is still delayed
+    // Find the first message that the queue's delivery delay still holds back: the first at or after
+    // `since_us`.
+    due,
     appends,  // load the offsets, time, size and transaction id hashes of the appends in the range
   };
   Kind kind = Kind::appends;
@@ -85,7 +87,8 @@ struct ColdData {
   };
   std::vector<ColdStart> starts;
   std::map<Key, ColdAppend> appends;
-  // The offset ranges that have been read, so that `appends` has all their appends.
+  // The offset ranges that have been read from disk. Every append (pushed batch) found in them is in
+  // `appends`.
   std::vector<Range> covered;
 
   bool operator==(const ColdData&) const = default;
@@ -106,8 +109,8 @@ struct ColdData {
         offset = std::max(offset, start.offset);
     return offset;
   }
-  // Records that the broker has served `read`, a request to attach message copies to an ack (kWithCopies), so
-  // that the planner does not repeat the request even if a message could not be copied.
+  // Records that the broker has handled `read`, the planner's request to attach to an ack the message copies
+  // that its dead letters need. The planner then does not ask again, even if a message could not be copied.
   void set_copied(const ColdRead& read) { starts.push_back({.cold_read = read}); }
   bool copied(const ColdRead& read) const {
     return std::ranges::any_of(starts, [&read](const ColdStart& start) { return start.cold_read == read; });

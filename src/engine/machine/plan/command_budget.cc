@@ -62,9 +62,9 @@ CommandBudget::CommandBudget(const Command& command, const StepLimits& limits, s
                   (bytes_max_ > 0 && limits.held_bytes ? limits.held_bytes(command.tenant) : 0)) {}
 
 std::optional<RequestError> CommandBudget::reserve_group(std::size_t partitions) {
-  // Each new consumer group must index all partitions of its queue. Limit the total of that work only from a
-  // transaction's second new group on, because only then can the client avoid the error by splitting its
-  // request.
+  // Registering a consumer group visits every partition of its queue. A command's total of visits is limited,
+  // but only for a transaction that registers several groups, because only then can the client avoid the
+  // error by splitting its request.
   const bool splittable = visited_partitions_ > 0 && is_one_of<TransactionCommand>(command_.body);
   visited_partitions_ += partitions;
   if (splittable && visited_partitions_ > kFanOutMax)

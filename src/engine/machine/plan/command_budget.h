@@ -20,8 +20,9 @@ class CommandBudget {
   // those of entries that are not applied yet.
   CommandBudget(const Command& command, const StepLimits& limits, std::int64_t used_bytes);
 
-  // The reserve functions check that rows fit in memory before they are written, because one small command
-  // can add very many. All reservations of a command add up. Codes: those of check(), and too_large.
+  // The reserve functions check in advance that a new group, cursors or a dead letter fit in memory, because
+  // one small command can add very many. All reservations of a command add up. Codes: those of check(), and
+  // too_large.
   std::optional<RequestError> reserve_group(std::size_t partitions);
   std::optional<RequestError> reserve_cursors(std::size_t count);
   std::optional<RequestError> reserve_dead_letter(std::size_t row_bytes);

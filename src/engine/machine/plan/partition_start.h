@@ -45,23 +45,24 @@ Removal removal_of_all(const store::Partition& partition);
 std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known, Pid pid, std::int64_t end,
                                        ColdRead& cold_read);
 
-// Records the first offset of `removal` for each sink that has not yet stored where it begins to mirror the
-// partition, so that the sink can count the messages as lost; see tombstones.cc. Call it before the
-// partition's start moves.
+// Call it before `removal` deletes a partition's oldest messages. A sink that has not yet stored its starting
+// offsets would not notice that they are gone, so this leaves it a KV row with the first removed offset, from
+// which it counts the loss; see tombstones.cc.
 void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal);
 
 // What to remove from the start of a partition. A member that keeps its default, or names what is already
 // removed, is ignored.
 struct StartAdvance {
   Removal messages = {};
-  // Forgets the transaction ids below this offset, but never those of retained messages.
+  // Deduplication forgets the transaction ids of the messages below this offset, except those of messages
+  // that are still retained.
   std::int64_t txns_start = 0;
-  // Evicts from memory the append rows, which hold the transaction ids, below this offset. The rows below
-  // `txns_start` are always evicted.
+  // The metadata of the pushed batches below this offset, including their transaction ids, is evicted from
+  // memory. Below `txns_start` it is always evicted.
   std::int64_t rows_start = 0;
   std::uint32_t dead_letters_max = 0;  // how many dead letters of removed messages to delete
-  // Set by the log cleaner, which has copied the surviving records of `messages` to the partition's compacted
-  // records (its base). Any other removal of messages drops the base, because all of its records are older.
+  // Set if `messages` leave the log through compaction, which has copied the survivors to the partition's
+  // compacted records. If unset, removing messages also deletes the compacted records, which are all older.
   bool cleaned = false;
 };
 

@@ -57,8 +57,8 @@ struct StepLimits {
   std::function<std::int64_t(std::string_view tenant)> tenant_bytes_max = nullptr;
   // The memory that this node holds for a tenant besides its rows. It counts towards the tenant's limit.
   std::function<std::int64_t(std::string_view tenant)> held_bytes = nullptr;
-  // The wall time at which this node started. Older data may have come back from a disk snapshot after it was
-  // erased; see DerivedMessages in machine/model/erasures.h.
+  // The wall time at which this node started. It may have started from a restored disk, so data older than
+  // this may be data that was erased and has come back; see DerivedMessages in machine/model/erasures.h.
   std::int64_t node_started_at_us = 0;
 };
 

@@ -7,9 +7,9 @@
 namespace queen::machine::detail {
 namespace {
 
-// The assumed size of a record without a Kafka timestamp. Such records normally form a gap between the offset
-// ranges of the index by time, but a gap that is small by this measure is merged into a range. Otherwise two
-// writers that alternate, one with timestamps and one without, would add a row for each append.
+// The size that the index from Kafka timestamps to offsets assumes for a record without such a timestamp. The
+// index leaves these records out, unless a stretch of them is small enough to join a neighbouring row.
+// Otherwise two writers that alternate, with and without timestamps, would add a row for each append.
 constexpr std::uint64_t kUntimedRecordBytes = 1 << 10;
 
 std::optional<store::TimeRange> last_range_below(const View& view, Pid pid, std::int64_t end) {
@@ -42,9 +42,9 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
                          append.payload_bytes};
   if (times && times->untimed) range.max_ms = std::max(range.max_ms, append.created_at / kMsUs);
 
-  // Each row of the index by time should cover about Bounds::time_range_bytes, so merge the append into the
-  // previous row while that is smaller. If the partition has no row yet, start its index only in a Kafka
-  // topic with numbered partitions.
+  // Each row of the index from Kafka timestamps to offsets should cover about Bounds::time_range_bytes of
+  // messages, so extend the previous row while it covers less. A partition with no row yet gets an index only
+  // if it is in a Kafka topic with numbered partitions.
   if (const auto last = last_range_below(cycle.view, append.pid, base)) {
     const std::uint64_t untimed = static_cast<std::uint64_t>(base - last->end) * kUntimedRecordBytes;
     if (untimed > 0 && untimed < cycle.bounds.time_range_bytes)
@@ -60,7 +60,8 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   if (!partition_number(cycle.view.partition_name(pid))) return;
   const store::Partition partition = cycle.view.partition(pid).value();
 
-  std::vector<store::TimeRange> passed;  // the index's ranges below the partition's start, newest first
+  // The rows of the timestamp index whose offsets have all left the log, newest first.
+  std::vector<store::TimeRange> passed;
   std::uint64_t bytes = 0;
   store::each_time_range(cycle.view, pid, partition.log_start, [&](const store::TimeRange& range) {
     if (range.end > partition.log_start) return true;
@@ -84,9 +85,9 @@ void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start) {
   }
 }
 
-// The index by time keeps one range, with an unknown time, for the removed offsets. readBeyondRetention may
-// later make those records readable again, and without a range a search by time would assume that they have
-// no Kafka timestamp.
+// Replaces the rows below offset `end` in the partition's index of Kafka timestamps with one row whose time
+// is unknown. They are not simply deleted, because readBeyondRetention may later make the records readable
+// from the lake, and a search by time would take records without a row to have no timestamp.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end) {
   const auto last = last_range_below(cycle.view, pid, end);
   if (!last) return;

@@ -205,8 +205,8 @@ std::optional<DeadLetter> DeadLetters::by_id(const std::string& tenant, const Uu
   return key ? read(*key, last) : std::nullopt;
 }
 
-// Leased messages are counted too: like dead letters, they keep log records on disk after retention has
-// removed the messages, and a consumer can extend a lease indefinitely.
+// Returns the bytes of the tenant's log records that are past retention but stay on disk, because a dead
+// letter, its redelivery or a lease needs them. Leases count because they can be extended indefinitely.
 std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
   if (reader_ == nullptr) return 0;
   std::vector<PinnedOffsets> pins;
@@ -217,7 +217,8 @@ std::uint64_t DeadLetters::pinned_bytes(const std::string& tenant) const {
 
   std::uint64_t bytes = 0;
   Pid pid;
-  std::int64_t next = 0;  // the lowest offset of the partition `pid` that is not yet included in `bytes`
+  // The lowest offset of partition `pid` that is not counted yet, so that overlapping ranges count once.
+  std::int64_t next = 0;
   for (const PinnedOffsets& pin : pins) {
     if (std::exchange(pid, pin.pid) != pin.pid) next = 0;
     for (next = std::max(next, pin.first); next <= pin.last;) {

@@ -66,8 +66,9 @@ Task<RequestResult<void>> History::check_nothing_skipped(std::string tenant, std
   const auto older = start_us ? message_before(store_, source, *start_us) : std::nullopt;
   if (!older) co_return RequestResult<void>();
 
-  // The log has a message that is older than the sink's recorded start time. Look for it in the lake before
-  // failing: the sink has copied it after all if its start was changed to `earliest` before its first commit.
+  // The log has a message from before the time at which the sink was set to start, so the lake probably lacks
+  // it. Check before failing: the sink has copied it if QUEEN_S3_START was changed to `earliest` before its
+  // first commit.
   const auto in_lake = co_await reader_.load()->find(std::move(source), *older);
   if (!in_lake) co_return in_lake.error();
   if (in_lake->offset < older->end) co_return RequestResult<void>();
@@ -120,9 +121,9 @@ std::optional<PartitionHistory> History::of(const std::string& tenant, const std
   return pid ? of(*pid) : std::nullopt;
 }
 
-// Returns what is needed to read a partition from the lake, including the KV row that names the sink's last
-// commit. Retention removes only what the sink has committed, and the row is read later than `at` was, so
-// that commit includes every offset that `at` shows as removed from the log.
+// Returns what is needed to read a partition from the lake, including the sink's latest commit. That commit
+// includes every offset that `at` shows as removed from the log, because retention removes only what the sink
+// has committed, and the commit is looked up after `at` was.
 RequestResult<LakeSource> History::source_of(const PartitionHistory& at) const {
   if (reader_ == nullptr)
     return RequestError{ErrorCode::lake_unavailable,
@@ -173,9 +174,9 @@ Task<RequestResult<LakeMessages>> History::read(PartitionHistory partition) cons
 }
 
 Task<RequestResult<LakeOffset>> History::find(PartitionHistory partition, std::int64_t since_us) const {
-  // The lake has no messages after the time up to which the sink has committed, so a search from that time on
-  // does not read the lake. After a restore from a backup, this avoids reading lake files that may no longer
-  // exist, until the sink has reapplied the erasures made since the backup and commits again.
+  // Skip the lake if the search starts after the time up to which the sink has committed, because it has no
+  // later messages. This matters after a restore from a backup: until the sink commits again, its restored
+  // state may name files that erasures have since deleted.
   const auto committed_us = [&] {
     const auto view = store_.read();
     return machine::mirrored_before_us(view, partition.tenant, partition.queue, partition.sink,

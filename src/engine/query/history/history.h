@@ -43,7 +43,8 @@ struct PartitionHistory {
   store::Partition row;
   std::string tenant, queue, sink;
   bool encrypted = false;  // whether the queue has encryption enabled
-  LakeRange range;         // the offsets to read from the lake: all below the log's start, unless narrowed
+  // The offsets to read from the lake. By default, all that precede the partition's first offset in the log.
+  LakeRange range;
   std::int64_t newest_us = 0;  // no message to be read from the lake has a later timestamp
 
   // Returns false if the lake certainly has no message of the partition's `range` at or after `since_us`.
@@ -83,8 +84,9 @@ class History {
   // Returns the partition's first message in the lake at or after `since_us` or, if there is none, the offset
   // at which its log starts.
   Task<RequestResult<LakeOffset>> find(PartitionHistory partition, std::int64_t since_us) const;
-  // scan() loads the next row groups of a queue's lake, and visit_newest() visits its newest records (see
-  // LakeReader). `any` may be any partition, and only identifies the queue.
+  // scan() reads the next Parquet row groups of a queue's data in the lake, from `position` on.
+  // visit_newest() calls `visit` for the queue's newest records there. `any` is any one of the queue's
+  // partitions, and serves only to identify the queue.
   Task<RequestResult<LakeStep>> scan(const PartitionHistory& any, LakePosition position) const;
   Task<RequestResult<void>> visit_newest(const PartitionHistory& any, TimeSpan times,
                                          LakeReader::Visit visit) const;

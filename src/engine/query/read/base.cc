@@ -81,10 +81,10 @@ std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::o
   return at;
 }
 
-// Refreshes `at`, a read's copy of a partition's offsets, and returns whether the compacted records or the
-// log's start have changed. The old end offset is kept, so that the read returns no messages pushed since it
-// began. Only if compaction has reached that offset is the new end taken, because newer records of the same
-// keys may have replaced all those below it.
+// Reloads `at`, the partition's offset bounds that a running read uses, and returns whether its compacted
+// records or its start in the log have changed. The end offset normally stays, so that the read returns no
+// messages pushed since it began. It advances if compaction has reached it, because newer records with the
+// same keys may then have replaced all those below it.
 bool Reader::renew(std::optional<Offsets>& at) const {
   const Offsets old = *at;
   const auto view = store_.read();

@@ -33,7 +33,8 @@ class OffsetReads {
   std::optional<std::string> config(std::string_view key) const;
 
   struct Group {
-    // `kafka` if the group is a Kafka consumer group on any topic, and otherwise `share`.
+    // `kafka` (a consumer group) if the group is one on at least one topic, and otherwise `share` (a Kafka
+    // share group).
     store::GroupKind kind = store::GroupKind::share;
     std::vector<std::string> topics{};
   };

@@ -71,8 +71,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   add_backlog(view, counts_.backlog, pid, row, first_unconsumed(row, cursors), stats.unconsumed);
 
   for (const CursorState& cursor : cursors) {
-    // Skip a group that has not read this partition yet, whose cursor is only an estimate. The loop over
-    // `registrations_` below counts its backlog exactly.
+    // Skip the placeholder cursor of a group that has not read this partition yet, because it only estimates
+    // where the group starts. The loop over the registered groups below counts that backlog exactly.
     if (cursor.implied) continue;
     Backlog& backlog = backlog_of(cursor.group);
     const std::int64_t first = cursor.next(row);
@@ -104,8 +104,8 @@ void QueueCounter::add_partition(const store::View& view, Pid pid, const store::
   }
 }
 
-// Returns the breakdown of the group's backlog by what it waits for, or null if the partition is paused and
-// so is left out of that breakdown.
+// Returns the counters that divide the group's backlog by what holds it up: a stalled message, a limit or a
+// lack of consumers. Returns null for a paused partition, which is not counted in them.
 GroupFlow* QueueCounter::flow_of(const store::View& view, std::string_view group, Pid pid,
                                  const store::Partition& row) {
   if (const auto& options = view.queue(row.queue)->row; options && options->pauses.stops(pid)) return nullptr;
@@ -161,8 +161,8 @@ void QueueCounter::add_backlog(const store::View& view, Backlog& backlog, Pid pi
   backlog.messages += messages;
   ++backlog.partitions;
 
-  // The age of a backlog is that of its first unread message in the log. Messages in the lake, compacted
-  // records and redriven messages do not count towards it.
+  // A backlog's age is measured from its first unread message that is still in the log. Older ones, in the
+  // lake or among the compacted records, are ignored, and so are dead letters that are being redelivered.
   first = std::max(first, row.log_start);
   if (first > row.last_offset) return;
   // Skip the lookup of a timestamp if the partition has no message older than the oldest found so far, which

@@ -17,9 +17,9 @@ namespace {
 
 constexpr std::uint64_t kStoredObjectBytesMax = 16ULL << 30;
 
-// An object that is read back may have this many bytes of records for each byte of its memory limit. That
-// bounds its time on the threads that all tenants share. For a tenant it makes four times QUEEN_S3_MEMORY_MB,
-// more than the sink ever writes in one window.
+// When the sink reads a data object back from the bucket, it decodes at most this many times its memory limit
+// for one object. That bounds its time on the threads that all tenants share. For a tenant's sink it comes to
+// four times QUEEN_S3_MEMORY_MB, more than the sink ever writes in one commit.
 constexpr std::uint64_t kDecodedPerMemoryByte = 16;
 // The JSON that the sink decoded from binary values may be many times the size of the original records. So
 // only one byte of it in this many counts towards the size limit for reading an object back.

@@ -61,11 +61,12 @@ class Continuation {
     if (!stop && is_ahead) stop = co_await rewrite_state();
     if (stop && stop->state != QueueState::failed) co_return stop;
 
-    // The operator's request to continue the lake is deleted even if it fails, so that it is not retried and
-    // the queue's status shows the reason.
+    // Delete the operator's `lake continue` request even if it has failed, so that it is not retried and the
+    // queue's status shows the reason.
     if (stop) {
       ops_.clear();
-      stop->continuable = true;  // so that the operator's next request is noticed at once
+      // Makes the failed queue watch for another `lake continue` request instead of sleeping until its retry.
+      stop->continuable = true;
     }
     ops_.push_back(kv_delete(continue_key(unit().sink, context_.queue), std::nullopt));
     const auto written = co_await lease_.write_fenced(std::move(ops_));
@@ -84,8 +85,8 @@ class Continuation {
   const UnitSettings& unit() const { return context_.sink.unit; }
   bool has_newer_windows() const { return pointer_.k > old_.k; }
 
-  // The first phase of continuing a lake after a restore finds the last window in the bucket (`pointer_`),
-  // and any incomplete upload after it (`unfinished_`).
+  // After the broker was restored from a backup, the lake may be ahead of it. The first phase of catching up
+  // finds the last commit in the bucket (`pointer_`), and any incomplete upload after it (`unfinished_`).
 
   Task<std::optional<RunStop>> find_end_of_lake() {
     auto stop = co_await find_last_window();
@@ -120,8 +121,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Fills in the queue's new commit row from the newest manifest in the bucket. A manifest is written after
-  // its objects, so its window is complete even if the broker that wrote it never committed it.
+  // Fills in `pointer_`, the new record of the queue's last commit, from the newest manifest in the bucket. A
+  // manifest is written after its data objects, so those are complete even if their writer never recorded the
+  // commit.
   Task<std::optional<RunStop>> read_last_window() {
     const std::string key = manifest_key(context_.path, pointer_.k);
     const auto last = co_await read_manifest(context_, lease_, key);
@@ -145,9 +147,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Sets `expired_before` and `maintained_k` of the queue's new commit row from the lake's inventory (its
-  // list of live files). `maintained_k` is the number of the first window whose manifest names that
-  // inventory.
+  // Restores two fields of `pointer_` from the lake's inventory (its list of live files): the time before
+  // which retention may have removed records, and the number of the last commit made by table maintenance,
+  // which is the first whose manifest names that inventory.
   Task<std::optional<RunStop>> read_maintenance() {
     if (pointer_.inventory.empty()) co_return std::nullopt;
     const auto inventory = co_await read_inventory(context_, lease_, pointer_.inventory);
@@ -179,9 +181,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // The broker that last wrote the lake may have stopped during an upload, and left objects without a
-  // manifest. This makes up an intent (the KV row that announces an upload) for their window. It is marked
-  // with `other_writer`, so that the sink keeps those objects when it finishes the upload.
+  // The broker that last wrote the lake may have stopped during an upload, and left data objects without a
+  // manifest. If so, this reconstructs the KV row that announces that upload, so that the sink finishes it.
+  // The row is marked `other_writer`, which makes the sink keep the existing objects.
   Task<std::optional<RunStop>> find_unfinished_window() {
     const auto key = co_await find_later_object(context_, lease_, pointer_.k + 1, pointer_.t_end);
     if (!key) co_return key.error();
@@ -211,9 +213,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Refuses to continue if `queenctl lake restore` has pushed a lake's records into this broker, because they
-  // would be mirrored again. That command leaves its cursors in a KV namespace. They do not name their
-  // queues, so any row there counts.
+  // Fails if `queenctl lake restore` has pushed a lake's records into this broker, because the sink would
+  // write them to the lake a second time. That command leaves its progress in a KV namespace without naming
+  // the queues, so any row there counts for every queue.
   Task<std::optional<RunStop>> check_not_refilled() {
     machine::KvOp list = kv_list("");
     list.ns = machine::kRestoreNamespace;
@@ -227,8 +229,8 @@ class Continuation {
         "restore`, so records could be in it twice. Set another QUEEN_S3_PREFIX"};
   }
 
-  // The second phase of continuing a lake after a restore compares this broker's log with the windows in the
-  // bucket that this broker has no record of.
+  // The second phase of catching up with a lake that is ahead of a restored broker compares the broker's log
+  // with what was written to the bucket after the last commit that the broker knows.
 
   Task<std::optional<RunStop>> compare_with_log() {
     const std::int64_t lake_end = unfinished_ ? unfinished_->bounds.t_end : pointer_.t_end;
@@ -240,9 +242,10 @@ class Continuation {
                       "continue again, or start a new lake",
                       iso_micros(lake_end))};
 
-    // The log is compared with the lake from the end of this broker's last commit. Without a commit it is
-    // compared from the start that QUEEN_S3_START=latest chose, since older records were skipped on purpose.
-    // The comparison begins earlier if a previous `lake continue` has left lost records unreported.
+    // Choose the time from which the log is compared with the lake: normally the end of the last commit that
+    // this broker knows. Without a commit it is the start that QUEEN_S3_START=latest chose, since older
+    // records were skipped on purpose. It is earlier if a previous `lake continue` has left lost records
+    // unreported.
     const std::int64_t own_end = old_.k > 0 ? old_.t_end : stored_.chosen_start.value_or(0);
     const std::int64_t from = std::min(own_end, old_.unreported_from.value_or(own_end));
     const RecoveryPermit permit = co_await context_.sink.acquire_recovery_permit();
@@ -268,8 +271,8 @@ class Continuation {
                 comparison_.missing, comparison_.example.from, json_string(comparison_.example.partition))};
   }
 
-  // The third phase of continuing a lake after a restore collects, in `ops_`, the writes that bring the
-  // sink's KV rows in line with the bucket.
+  // The third phase of catching up with a lake that is ahead of a restored broker collects, in `ops_`, the KV
+  // writes that make the sink's stored state match the bucket.
 
   Task<std::optional<RunStop>> rewrite_state() {
     std::optional<RunStop> stop;
@@ -283,25 +286,28 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Reads the windows that the bucket has beyond this broker's last commit. Counts the records that they
-  // report as lost, and takes over the time spans that earlier restores abandoned (records that only the lake
-  // has), where those apply to this log too.
+  // Reads the manifests of the commits that the bucket has beyond the last one that this broker knows. Counts
+  // the records that they report as lost. They also list the time spans whose records earlier restores
+  // removed from the log; those that apply to this log too are copied to `pointer_`.
   Task<std::optional<RunStop>> read_newer_windows() {
-    // The inventory (the lake's list of live files and lost offsets) does not say which losses are new. So if
-    // it has changed since this broker's last commit, the losses of the whole lake are counted; otherwise
-    // those of the newer windows are added to the stored count.
+    // Count the records that the lake reports as lost. Normally the losses in the newer manifests are added
+    // to the stored count. If the lake's inventory, which sums up older manifests, has changed since this
+    // broker's last commit, count the whole lake again, because the inventory does not say which losses are
+    // new.
     const bool only_new = old_.inventory == pointer_.inventory;
     lost_in_lake_ = only_new ? stored_.lost.records - stored_.lost.uncommitted : 0;
 
-    // The time spans whose records earlier restores removed from the log, as listed by the manifest of the
-    // window in which this log and the lake diverge.
+    // The time spans whose records are only in the lake, because earlier restores removed them from the log.
+    // They are taken from the manifest that covers the time at which this log and the lake diverge.
     std::vector<AbandonedSpan> spans;
     for (LiveFiles files(pointer_, only_new ? old_.k : 0); !files.done();) {
       if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
       const auto text = co_await get_manifest_text(context_, lease_, files.next_key());
       if (!text) co_return text.error();
       const auto page = files.read(*text);
-      if (!page) break;  // `queenctl lake verify` and maintenance report an unreadable manifest
+      // Stop at an unreadable manifest without failing. `queenctl lake verify` and table maintenance report
+      // it.
+      if (!page) break;
 
       lost_in_lake_ += count_of(page->lost);
       const std::optional<Manifest>& window = files.window();
@@ -309,9 +315,9 @@ class Continuation {
         spans = window->abandoned;
     }
 
-    // Takes over, from the lake's manifests, the time spans whose records earlier restores removed from this
-    // log. The restored KV rows lack such a span if their backup was taken between that restore and its `lake
-    // continue`.
+    // Copy from the lake's manifests the time spans whose records earlier restores removed from this log. The
+    // broker's own list lacks a span if it comes from a backup taken after such a restore, but before the
+    // operator ran `lake continue` for it.
     for (const AbandonedSpan& span : spans)
       if (span.to > old_.t_end && span.to <= abandoned_.from)
         pointer_.abandoned.push_back({.from = std::max(span.from, old_.t_end), .to = span.to});
@@ -328,9 +334,9 @@ class Continuation {
     if (lost.records > stored_.lost.records)
       ops_.push_back(kv_put(loss_total_key(unit().sink, context_.queue), encode(lost), std::nullopt));
 
-    // When the sink begins a queue, it counts the records that the log cleaner has already compacted as
-    // skipped, because it cannot read them. A queue that begins with `lake continue` misses that step, so
-    // they are counted here.
+    // The sink cannot read records that were compacted before it began to copy the queue, and normally counts
+    // them as skipped when it begins. If it begins by taking over an existing lake (`lake continue`), that
+    // does not happen, so count them here.
     const LossCount skipped{
         .queue = context_.queue,
         .records = old_.k == 0 ? context_.sink.calls.compacted_records(context_.queue) : 0};
@@ -378,8 +384,9 @@ class Continuation {
     co_return std::nullopt;
   }
 
-  // Deletes the KV row with the table's retention if it came from the backup. The operator may have raised
-  // the retention since, and the old value would delete records that were meant to be kept.
+  // Deletes the Iceberg table's retention setting if it was restored from the backup rather than set since.
+  // The operator may have raised it after the backup, and the old value would delete records that were meant
+  // to be kept.
   Task<std::optional<RunStop>> drop_old_policy() {
     const std::string key = table_policy_key(context_.queue);
     const auto read = co_await context_.sink.calls.kv_one(kv_get(key));
@@ -401,7 +408,8 @@ class Continuation {
   const Committed old_ = stored_.point.committed.value_or(Committed());
   Committed pointer_ = old_;
   LogComparison comparison_;
-  // The time from the last record that both the log and the lake have to the lake's end.
+  // The time span whose records the restore removed from the log, so that only the lake has them: from the
+  // last record that both have to the lake's end.
   AbandonedSpan abandoned_;
   std::uint64_t lost_in_lake_ = 0;  // records that the lake reports as lost
   std::optional<Intent> unfinished_;

@@ -33,9 +33,9 @@ std::string_view ValueDecoder::decode(const lake::Record& record, std::uint64_t 
   json_.clear();
   if (found != schemas_.end() && found->second.decoder) {
     credit_ += std::min<std::uint64_t>(found->second.decoder->field_bytes(), kFieldCreditMax);
-    // A value's JSON is normally limited by `credit_`, a generous allowance that assumes good compression. If
-    // the Parquet object has grown too large nevertheless, the limit is a small multiple of the record's size
-    // instead.
+    // A binary value may normally expand to much larger JSON (up to `credit_` bytes), on the assumption that
+    // it compresses well. If the Parquet object has grown too large nevertheless, the JSON is limited to a
+    // small multiple of the record's size.
     const bool swollen = object_bytes > kDecodedObjectGrowth * weight_ + json_bytes_max_;
     const auto bytes_max =
         std::min<std::uint64_t>({json_bytes_max_, swollen ? (kDecodedObjectGrowth - 1) * weight : credit_,

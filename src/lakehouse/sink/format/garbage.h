@@ -23,10 +23,11 @@ class Garbage {
   // Makes the Iceberg metadata files from before snapshot `current` deletable, and the table's Avro files
   // from before snapshot `oldest`. The caller must keep() the manifests that `oldest` uses.
   void keep_from_snapshot(std::uint64_t oldest, std::uint64_t current);
-  // Makes the data files and window manifests deletable that `inventory`, the list of live files stored at
-  // `key`, supersedes. The caller must keep() the data files that it still lists.
+  // Allows the deletion of the data files and commit manifests that predate `inventory`, the list of live
+  // files that is stored at `key`. The caller must exempt the files that it lists with keep().
   void keep_from_inventory(const std::string& key, const Inventory& inventory);
-  // Makes the part objects of checkpoints deletable if they were written before window number `from_k`.
+  // Allows the deletion of the objects that hold parts of the sink's offset checkpoints, if they were written
+  // before commit number `from_k`.
   void keep_from_checkpoint(std::uint64_t from_k);
   void keep(std::string_view key);
 
@@ -38,7 +39,8 @@ class Garbage {
  private:
   struct Rule {
     std::string folder, name_start, name_end;
-    // A key matches if the number that follows `name_start` in its name is in [first, end).
+    // The rule applies to an object if the number in its name, after the prefix `name_start`, is in [first,
+    // end).
     std::uint64_t first = 0, end = 0;
   };
 

@@ -94,8 +94,8 @@ Status add_statistics(ManifestObject& entry, BytesView object) {
   if (identity_columns > 0)
     entry.footer_sha256 = s3::sha256_hex(object.substr(object.size() - *lake::footer_bytes(object)));
 
-  // The payload gets no bounds. The first bytes of a JSON document help no query to skip a file, and payloads
-  // do not belong in metadata.
+  // Store no minimum and maximum for the payload column. The first bytes of a JSON document help no query to
+  // skip a file, and payloads do not belong in metadata.
   for (lake::ColumnStatistics& column : entry.statistics)
     if (column.field_id == lake::kPayloadFieldId) column.lower_bound = column.upper_bound = std::nullopt;
   return {};

@@ -28,7 +28,7 @@ auto catch_exceptions(Work work) -> decltype(work()) {
 }
 
 struct BuiltObject {
-  ManifestObject entry;  // the object's key, sizes and SHA-256, for the window's manifest
+  ManifestObject entry;  // the object's key, sizes and SHA-256, as the manifest of its commit will list them
   std::string content_type;
   // The object's bytes. Shared with the upload, which may go on after the caller has stopped waiting.
   std::shared_ptr<const Bytes> body;

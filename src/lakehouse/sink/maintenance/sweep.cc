@@ -29,17 +29,17 @@ class Sweep {
       co_return 0;
     if (stop_) co_return tl::unexpected(TableError{*stop_, damaged});
 
-    // A marker object with the last window's number is written before any deletion. Without it, a node that
-    // is restored from a backup could take the deleted windows for ones that were never written, and would
-    // not notice that the bucket is ahead of its data.
+    // Before deleting anything, write a marker object with the number of the last commit. Without it, a node
+    // that is restored from a backup could take deleted commits for ones that never happened, and would not
+    // notice that the bucket is ahead of its data.
     auto marker = std::make_shared<const Bytes>(encode_maintained(request.pointer.k));
     stop_ = co_await put_object(context_, lease_, maintained_key(context_.path), marker, "application/json");
     if (request.mark.table.empty() && request.pointer.dropped)
       co_await remove(iceberg::version_hint_of(table_key(context_.path)));
 
-    // Checkpoints from before the snapshot that was marked for garbage collection may be deleted. The
-    // separately stored parts of the current checkpoint are kept, however old, unless the table is dropped
-    // and the queue is deleted.
+    // The sink's checkpoints of read offsets may be deleted if they predate the Iceberg snapshot that this
+    // garbage collection starts from. The objects that the current checkpoint refers to are kept, however
+    // old, unless the table is dropped and the queue is deleted.
     checkpoints_before_ = request.mark.marked_k;
     const QueueContext& owner = *context_.mirroring;
     const bool unused = request.mark.table.empty() && owner.absent;
@@ -54,9 +54,10 @@ class Sweep {
   }
 
  private:
-  // Loads the Iceberg table as it was when it was marked for garbage collection, tells `garbage_` which of
-  // its files to keep, and returns its oldest snapshot. The id of the result is 0 if what was marked is
-  // another table, bucket or key prefix, in which case nothing may be deleted.
+  // Garbage collection notes the Iceberg table's state, and deletes after a grace period what that state does
+  // not use. This loads the noted state, tells `garbage_` which files to keep, and returns its oldest
+  // snapshot. The result's id is 0 if the state is of another table, bucket or key prefix; nothing may then
+  // be deleted.
   Task<TableResult<iceberg::Snapshot>> keep_table(const SweepRequest& request) {
     const MaintenanceState& mark = request.mark;
     const std::string& bucket = context_.sink.unit.bucket;
@@ -105,8 +106,9 @@ class Sweep {
     return !stop_;
   }
 
-  // Returns the key to delete now that `key` has been listed, or an empty one. That is usually `key` itself,
-  // but a checkpoint is deleted only when a later one has been listed.
+  // Called for each key in the bucket's listing. Returns the key to delete, or an empty string: `key` itself
+  // if it is garbage, or, if it is an old checkpoint, the checkpoint listed before it, so that the newest
+  // stays.
   std::string select(const std::string& key) {
     const auto k = parse_checkpoint_key(context_.path, key);
     if (k && *k <= checkpoints_before_ && key > checkpoint_) return std::exchange(checkpoint_, key);
@@ -152,7 +154,9 @@ class Sweep {
   std::uint64_t& deleted_;
   Garbage garbage_;
   std::uint64_t checkpoints_before_ = 0;
-  std::string checkpoint_;  // key of the newest checkpoint listed so far, which is kept until a newer one is
+  // The key of the newest deletable checkpoint in the bucket's listing so far. Its deletion waits until a
+  // newer one appears.
+  std::string checkpoint_;
   std::deque<std::string> pending_;  // keys that wait to be deleted, from one page of the bucket's listing
   std::optional<RunStop> stop_;
 };

@@ -16,7 +16,8 @@ inline constexpr std::uint64_t kMergeTargetsMax = 4;
 
 struct MergePolicy {
   std::uint64_t target_bytes = 0;  // size of a merged file; smaller files are candidates for merging
-  bool settled = false;            // the Iceberg partition is expected to get no more files soon
+  // Set if the Iceberg partition is not expected to get more files soon, so even a few small ones are merged.
+  bool settled = false;
   std::function<bool(const LiveFile&)> has_old_columns;
   std::size_t files_max = kDefaultBounds.merged_files;  // the most input files of one merge
 };

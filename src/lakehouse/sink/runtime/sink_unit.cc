@@ -95,7 +95,8 @@ void SinkUnit::add_queue(const std::string& queue) {
   auto& task = queues_[queue];
   if (!task) {
     task = std::make_unique<QueueTask>(sink_, queue);
-    ++sink_.queues;  // a new queue counts as existing until its task finds that it does not
+    // Count the queue among the sink's existing queues. Its task undoes that if the broker has no such queue.
+    ++sink_.queues;
     tasks_.start(stop_on_exception(run_queue(queue)));
   }
   if (sink_.unit.all_queues)
@@ -121,7 +122,8 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
-  // This row makes retention wait for a sink that writes to a local directory.
+  // If the sink writes to a local directory, add the KV key that keeps the broker's retention from removing
+  // messages that the sink has not copied yet.
   if (unit.is_directory()) keys.push_back("hold:" + unit.sink);
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
@@ -138,10 +140,10 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   if (registration.on_attempted) registration.on_attempted();
 }
 
-// Returns the time to store as the sink's first start. That is compared with the creation times of queues,
-// which are log times. If it were later than the real start, a new queue would seem old and its first records
-// would be skipped. A KV write returns the current log time; subtracting the time since the start gives a
-// value that is early by at most the write's latency.
+// Returns the time to store as the sink's first start. Queues created after it are copied from their
+// beginning, so it must be on the clock that stamps log entries, and must not be late. A KV write returns
+// that clock's time; subtracting the time since the start gives a value that is early by at most the write's
+// latency.
 Task<std::int64_t> SinkUnit::start_time(const Registration& registration) {
   constexpr std::int64_t kClockRowSeconds = 1;
   if (sink_.unit.start != StartFrom::new_queues || !registration.started_mono_us)
@@ -155,7 +157,8 @@ Task<std::int64_t> SinkUnit::start_time(const Registration& registration) {
 
 Task<std::optional<machine::KvOutcome>> SinkUnit::write_until_done(std::vector<machine::KvOp> batch,
                                                                    const Registration& registration) {
-  // Short, because no queue is copied until the sink has registered itself in the KV store.
+  // The default pause before a failed KV write is retried. It is short, because no queue is copied until
+  // these writes have registered the sink.
   constexpr std::int64_t kRetryUs = 250'000;
   while (!interrupt_.stopping()) {
     auto written = co_await sink_.calls.kv(batch);
@@ -265,8 +268,8 @@ Task<void> SinkUnit::watch_losses() {
   while (!interrupt_.stopping()) {
     const std::uint64_t written = sink_.unknown_losses_written;
     const auto response = co_await sink_.calls.kv_one(list);
-    // The listed reports of possibly lost records are discarded if this node has stored another meanwhile,
-    // because the list may lack that one.
+    // Publish the fetched reports of lost records in the sink's status, unless this node has stored a new
+    // report during the fetch. The list may lack that one, and would hide it.
     if (response && written == sink_.unknown_losses_written) {
       UnknownLosses losses;
       for (const machine::KvFound& row : response->rows)

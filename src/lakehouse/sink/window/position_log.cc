@@ -90,9 +90,9 @@ void PositionLog::clear_changed() {
 void PositionLog::add_to(Checkpoint& checkpoint, std::size_t inline_max) {
   const bool adds_parts = changed_.size() > inline_max;
   const std::size_t part_max = kPartGrowth * inline_max;
-  // A checkpoint's offsets are stored as a chain of objects (parts) with changes. Once the chain could hold
-  // twice as many offsets as there are partitions, it is replaced by a fresh copy of all offsets. Counting
-  // each part as full also limits the number of objects to download.
+  // A checkpoint stores the partitions' read offsets as a chain of objects (parts), each with the changes
+  // since the one before. Start over with a copy of all offsets once the chain could hold twice as many as
+  // there are partitions. Each part counts as full, which also limits the number of objects to download.
   if (adds_parts && parts_.size() * part_max + changed_.size() > 2 * entries_.size()) {
     parts_.clear();
     changed_.clear();

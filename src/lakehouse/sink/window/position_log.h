@@ -24,24 +24,30 @@ class PositionLog {
   static constexpr std::uint64_t kEntryBytes = 58;
 
   enum class Use : std::uint8_t {
-    // The offset was loaded from a checkpoint, and its partition has not been listed since. It may be too
-    // low, because windows may have been committed after the checkpoint.
+    // The read offset was loaded from a checkpoint, and the sink has not yet seen its partition in the
+    // broker's list. It may be too low, because the sink may have committed more records after that
+    // checkpoint.
     restored,
-    idle,     // the partition has nothing to read, and this offset, which is exact, is all that is kept of it
-    tracked,  // the PartitionTable has the partition's full state, including its current offset
+    // The sink has read all of the partition, and keeps nothing about it but this read offset, which is up to
+    // date.
+    idle,
+    // The sink is working on the partition, so its current read offset is in the PartitionTable instead.
+    tracked,
   };
   struct Entry {
     std::uint64_t offset : 61 = 0;
     Use use : 2 = Use::restored;
-    bool changed : 1 = false;  // the offset has changed since it was last put into a checkpoint part
+    // Set if the offset has changed since it was last saved in one of a checkpoint's separate objects
+    // (parts).
+    bool changed : 1 = false;
   };
 
   // Loads the read offsets of `checkpoint`. The contents of each of its separately stored parts must already
   // be loaded.
   void restore(const Checkpoint& checkpoint);
   void put(const Uuid& key, std::uint64_t offset, Use use);
-  // track() marks a partition's offset as one that the PartitionTable now maintains, and erase() removes it.
-  // Both return the previous entry.
+  // track() records that the sink is working on the partition, whose current read offset is then in the
+  // PartitionTable instead of here. erase() forgets the partition. Both return its previous entry.
   std::optional<Entry> track(const Uuid& key);
   std::optional<Entry> erase(const Uuid& key);
   void erase_restored();
@@ -63,7 +69,8 @@ class PositionLog {
 
   boost::unordered_flat_map<Uuid, Entry, Hash> entries_;
   std::array<std::size_t, 3> counts_{};
-  // Partitions whose offset changed or was erased since the last part; may repeat.
+  // The partitions whose read offset has changed or was erased since offsets were last saved in a separate
+  // checkpoint object (a part). May contain duplicates.
   std::vector<Uuid> changed_;
   std::vector<CheckpointPart> parts_;
 };

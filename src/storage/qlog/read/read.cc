@@ -183,7 +183,9 @@ class PartitionReader {
   RecordRun run_;
   // Position in `run_.records` of the record being read, to name it if the read fails.
   std::size_t failed_ = 0;
-  std::uint64_t swaps_ = 0;  // the log's count of file changes just before the last index lookup
+  // The value of Log::swaps(), which counts replaced and truncated files, before the last index lookup. If it
+  // has changed since, the record positions that were found may be stale.
+  std::uint64_t swaps_ = 0;
   bool slow_ = false;
 };
 

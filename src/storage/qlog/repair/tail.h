@@ -16,10 +16,12 @@ namespace queen::qlog {
 
 // Identifies a log file, or the saved copy of the bytes that a recovery truncated from one.
 struct TailFile {
-  std::uint64_t cut = 0;  // number of the saved copy of truncated bytes; 0 = a file of the logs themselves
+  // Recovery saves the bytes that it truncates from the logs in numbered copies. This is the number of the
+  // copy, or 0 for a live log file.
+  std::uint64_t cut = 0;
   LogId log;
-  // The id of the log file. 0 names the record, saved with a copy of truncated bytes, that has the index and
-  // term of the last entry kept.
+  // The id of the log file. In a saved copy of truncated bytes, 0 stands for an extra record with the index
+  // and term of the last entry that the truncation kept.
   std::uint32_t id = 0;
   auto operator<=>(const TailFile&) const = default;
 };
@@ -48,11 +50,12 @@ BOOST_DESCRIBE_STRUCT(TailPage, (), (runs, more, next))
 
 struct TailQuery {
   std::uint64_t first_seq = 0;
-  // The last entry index to read from the logs. It does not limit the saved copies of truncated bytes.
+  // The index of the last entry to read from the live logs. The saved copies of bytes that recovery has
+  // truncated are read without this limit.
   std::uint64_t last_seq = 0;
   TailCursor from = {};
-  // Only records that end with this secret value (Stamp::marker) are returned. The record that names the last
-  // entry kept by a recovery needs none.
+  // The cluster's secret (Stamp::marker). Only records that end with it are returned, since others may be
+  // imitations in a payload. The record in which a recovery notes the last entry that it kept is exempt.
   std::uint64_t marker = 0;
 };
 BOOST_DESCRIBE_STRUCT(TailQuery, (), (first_seq, last_seq, from, marker))

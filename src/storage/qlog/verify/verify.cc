@@ -270,8 +270,9 @@ void DirectoryCheck::finish(const LogImage& image) {
                                  listed.size() - actual, listed.size()));
 
     for (const std::uint32_t id : omitted_) {
-      // The multi-file index may omit a log file that the checkpoint no longer lists: reclamation had
-      // unlinked the file when the index was built, and a crash undid the unlink.
+      // An index over many log files must not omit a file in its range, unless the checkpoint no longer lists
+      // that file. Such a file was already deleted when the index was built, and reappeared because a crash
+      // undid the deletion.
       if (used.directory->covers(id) && !lists_file(image.unlisted, id))
         report_mismatch(used, 0, fmt::format("it omits file {}, which hides that file from reads", id));
     }
@@ -485,9 +486,13 @@ class CollectFindings final : public DamagePolicy {
   VerifySummary& summary_;
   PartTable parts_;
   DirectoryCheck directories_;
-  bool below_durable_ = false;  // set while checking checkpointed entries, whose damage does not stop a boot
+  // Set while entries that the checkpoint includes are being checked. Damage to those does not keep the node
+  // from starting.
+  bool below_durable_ = false;
   std::vector<IndexRecord> index_;  // the message records of the current file
-  bool has_part_ = false;           // the current file has an entry record or stub, so it was never rewritten
+  // Set if the current file has a record of a Raft entry, or a stub for one. Reclamation keeps only message
+  // records, so it has never rewritten this file.
+  bool has_part_ = false;
   bool has_padding_ = false;
 };
 

@@ -166,8 +166,8 @@ struct RowLoader {
   }
 
   Status add(const DecodedCounter& counter) {
-    // If the counter belongs to no partition or queue, let the next checkpoint erase it. Store format 1 left
-    // such counters behind for deleted partitions.
+    // If the partition or queue of a loaded counter no longer exists, have the next checkpoint erase the
+    // counter. Version 1 of the store's format left the counters of deleted partitions behind.
     if (!set_counter(counter.name, counter.number))
       state.changes.erased_keys.emplace(Keyspace::counters, counter.key);
     return {};

@@ -31,16 +31,19 @@ struct PopTarget {
   }
 };
 
-// Loads the pop's queue, group and named partition into `target`, creates the queue and group where the pop
-// implies it, and sets `target.conflation`. It does not register the group if it has to request a read from
-// disk, or for a pop by namespace or task. Returns an error if the group cannot pop from this queue.
+// Looks up the pop's queue, consumer group and partition (if it names one), and stores them in `target`, with
+// whether conflation applies. Creates a missing queue or group if the pop calls for that. The group is not
+// registered yet if a read from disk is needed first, or if the pop selects queues by namespace or task.
+// Returns an error if the group cannot pop from this queue.
 std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
 
 // Tracks the work of registering a group on the queues that a pop by namespace or task matches, so that one
 // command does a bounded amount of it.
 struct RegistrationStep {
-  std::size_t visits = 0;  // partitions that the registrations so far must index for the group
-  bool more = false;       // the group has yet to be registered on a queue, by a later command
+  // The total of partitions in the queues on which this command has registered the group so far.
+  std::size_t visits = 0;
+  // Set if this command had no room to register the group on some queue, so another must follow.
+  bool more = false;
   // The error of the first limit that kept the group from registering on a queue. The pop still serves the
   // other queues.
   std::optional<RequestError> refusal = {};

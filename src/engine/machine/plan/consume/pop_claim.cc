@@ -74,8 +74,8 @@ std::optional<std::int64_t> newest_due(PopContext& pop, Candidate& candidate) {
   candidate.head_timestamp = remembered;
   if (remembered >= held_from) return candidate.first - 1;
 
-  // Reuse an earlier search on disk for the first delayed message: the messages whose delay had elapsed then
-  // are still deliverable.
+  // If an earlier attempt of this pop has searched the disk for the first message that is still delayed,
+  // reuse the result. It may be out of date, but the messages before that one are certainly deliverable.
   for (const ColdStart& known : pop.target.pop.cold.starts) {
     if (known.cold_read.kind != ColdRead::Kind::due || known.cold_read.pid != candidate.pid ||
         known.cold_read.from != candidate.first)
@@ -107,8 +107,9 @@ std::uint32_t next_attempt(const store::CursorRow& row, std::int64_t first) {
   return row.attempt_offset == first ? row.attempt_count + 1 : 1;
 }
 
-// Stores the transaction id hashes of a new lease's messages in the cursor, if its acks might not find them
-// in the log: for conflated and redriven messages, and those from the lake. See machine/model/leased_range.h.
+// Copies the hashes of a new lease's transaction ids into the cursor if the log may not have them, because
+// acks identify messages by these ids. That is needed for conflated leases, redelivered dead letters and
+// messages from the lake. See machine/model/leased_range.h.
 void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& candidate) {
   row.delivered.clear();
   if (!row.lease_conflated && !row.on_redriven() && !candidate.starts_in_lake()) return;
@@ -133,8 +134,8 @@ void keep_hashes(const PopContext& pop, store::CursorRow& row, const Candidate& 
                       row.delivered.push_back(append.hash_at(offset));
                     return true;
                   });
-  // A node of release 0.2 reads messages from the lake without their id hashes. The lease then stores none,
-  // and its acks read the lake again.
+  // Hashes are missing if a node of release 0.2 has read the messages from the lake, because it does not
+  // supply them. Then store none in the lease; its acks look the transaction ids up in the lake instead.
   if (row.delivered.size() != count) row.delivered.clear();
 }
 
@@ -183,7 +184,9 @@ std::int64_t within_bytes(PopContext& pop, const Candidate& candidate, std::int6
         left -= taken < requested ? left : std::min(taken * each, left);
         return taken == requested && append.end < last;
       });
-  return fits.value_or(last);  // if no append was found, the broker reports the error when it reads the lease
+  // If no message sizes were found, return `last` unchanged. The broker reports the missing messages when it
+  // tries to read them for the response.
+  return fits.value_or(last);
 }
 
 // Counts one partition's lease towards the group's concurrency and rate limits. It is also called for a lease
@@ -233,8 +236,8 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
 // Returns the last offset to lease in [candidate.first, newest], given the pop's limits on messages and
 // bytes, or nullopt if data must first be read from disk.
 std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& candidate, std::int64_t newest) {
-  // The size of a redriven message is unknown once its append has been evicted from memory. The broker then
-  // shortens the lease to what fits in its response.
+  // A dead letter that is being redelivered may be so old that its size is no longer in memory. Then ignore
+  // the pop's byte limit here; the broker later shortens the lease to what fits in its response.
   if (candidate.cursor->on_redriven())
     return candidate.starts_cold() ? newest : within_bytes(pop, candidate, newest);
 
@@ -355,9 +358,9 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const bool share = pop.target.pop.share;
   const std::int64_t head = conflating ? newest : candidate.first;
   const Redelivery redelivery = redelivery_of(pop, candidate, head);
-  // A message whose earlier deliveries have failed may have to be the only one in its response. A Kafka share
-  // group's pop combines many partitions, so it takes such a message only if it has leased nothing yet, and
-  // stops in either case.
+  // A message whose earlier deliveries have failed may have to be delivered alone. A Kafka share group's pop
+  // combines messages from many partitions, so it takes such a message only if it has leased nothing yet.
+  // Whether or not it does, it visits no more partitions.
   if (share && (redelivery.isolating || redelivery.at_limit)) {
     pop.budget.stopped_early = true;
     if (!pop.out.claims.empty()) return;
@@ -368,8 +371,9 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   if (!last || *last < candidate.first) return;
   if (pop.out.cold_reads.empty()) return grant_claim(pop, candidate, *last, redelivery);
 
-  // The pop has requested reads from disk, so it leases nothing until it is submitted again. Counting this
-  // partition's messages now keeps it from requesting more reads than its batch can use.
+  // The pop is waiting for reads from disk, and leases nothing until it is submitted again. Still subtract
+  // this partition's messages from its limits, so that it does not request reads for more messages than it
+  // can return.
   ++pop.budget.skipped;
   const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(*last - candidate.first + 1);
   pop.budget.messages -= messages;
@@ -395,8 +399,8 @@ void claim_redriven(PopContext& pop, Candidate& candidate) {
   claim(pop, candidate, last);
 }
 
-// Returns whether the pop's group is not registered, as with a pop that names its partition, and subscribes
-// to new messages only.
+// Returns whether the pop's group starts at the partition's end: it asks for new messages only, and has no
+// registration on the queue that would fix its start. A pop that names its partition may have none.
 bool starts_at_end(const PopContext& pop) {
   return !pop.target.registration && pop.target.pop.group != kQueueMode &&
          pop.target.pop.subscription.mode == Subscription::Mode::fresh;
@@ -414,9 +418,9 @@ void skip_to_end(PopContext& pop, Candidate& candidate, bool is_new_cursor) {
   pop.cycle.emit(pop.target.set_cursor(candidate.pid, *candidate.cursor));
 }
 
-// Returns the latest time until which the queue's window buffer, which waits for a pause in the pushes, can
-// hold back the next message. If that message's timestamp is no longer in memory, it returns now: timestamps
-// are evicted only after the window has passed, unless the window was configured later.
+// A queue with the option windowBuffer holds messages back until pushes pause. Returns the latest time until
+// which it may hold the next message. If that message's timestamp was evicted from memory, returns now:
+// eviction waits for that time, unless the option was set later.
 std::int64_t window_limit(const PopContext& pop, const Candidate& candidate) {
   const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
   if (!head) return pop.cycle.now;
@@ -486,9 +490,8 @@ void try_claim(PopContext& pop, Pid pid) {
   const bool is_new_cursor = !candidate.cursor;
 
   const bool paused = pop.target.paused() || pop.target.options().pauses.stops(pid);
-  // A paused partition or group delivers nothing. If the group has no cursor yet, the pause is checked
-  // further down instead, because a pop that names the partition may first have to store where the group
-  // starts.
+  // A paused partition or group delivers nothing. If the group has no cursor yet, do not return yet: the pop
+  // may have to store the group's starting offset even so. The pause is checked again after that.
   if (paused && candidate.cursor) return;
   if (candidate.cursor && must_wait(pop, *candidate.cursor)) return;
 

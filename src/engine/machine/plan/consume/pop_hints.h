@@ -37,13 +37,15 @@ class PopHints {
     return at(last_queues_,
               Rotation(tenant, pop.group, pop.labels->namespace_name, pop.labels->task, priority));
   }
-  // The partition whose compacted records last kept a group from registering on the queue, or Pid{}.
+  // The partition that last made a group's registration on the queue fail, because the group would have had
+  // to pop compacted records there; Pid{} if none.
   Pid& compacted_partition(std::uint64_t queue_hash) { return at(compacted_partitions_, queue_hash); }
   // Caches the timestamp of a delayed message that is no longer in memory, once it has been read from disk.
   std::optional<std::int64_t>& cold_timestamp(Pid pid, std::int64_t offset) {
     return at(cold_timestamps_, std::pair(pid, offset));
   }
-  // The log time until which a queue that is being deleted gets no new partition.
+  // While a queue is being deleted, no partition may be created in it. Returns the time at which that ban
+  // ends, on the clock that stamps log entries.
   std::int64_t& closed_until(std::uint64_t queue_hash) { return at(closed_queues_, queue_hash); }
   void reopen(std::uint64_t queue_hash) { closed_queues_.erase(queue_hash); }
   bool is_closed(std::string_view tenant, std::string_view queue, std::int64_t now_us) const {

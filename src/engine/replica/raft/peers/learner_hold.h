@@ -24,13 +24,14 @@ class LearnerHold {
     room_max_ = room;
     given_up_ = std::exchange(next_, commit);
   }
-  // Keeps the log entries after a learner's new snapshot, even if the snapshot's own files have used up much
-  // of the free space.
+  // Call it when a snapshot up to index `snapshot` was made for a learner. The learner needs the log entries
+  // after it, so they are kept again even if a shortage of disk space had released them.
   void keep_after(EntryIndex snapshot) {
     given_up_ = std::min(given_up_, snapshot);
     next_ = std::min(next_, snapshot);
   }
-  // No entry up to this index is kept for a learner, and neither is a snapshot that ends before it.
+  // Returns the index up to which log entries are no longer kept for lagging learners, to save disk space. A
+  // snapshot that ends before it is not kept for them either.
   EntryIndex given_up() const { return given_up_; }
 
  private:

@@ -239,9 +239,9 @@ LogRepair::Replica BootRepair::repaired_replica() {
           .tail_version = [version = parts_.random.next() | 1] { return version; }};
 }
 
-// Returns the first unreadable range (hole) of a log file. A hole whose end is unknown may also cover entries
-// after the checkpoint, and once the repair has filled it, nothing would show that those are gone. So for
-// such a hole, this first records durably that the node may have lost acknowledged entries.
+// Returns the first unreadable range (hole) of a log file. If the hole's end is unknown, it may also have
+// swallowed entries after the checkpoint, and the repair would hide their loss. So in that case this first
+// records durably that the node may have lost acknowledged entries.
 Result<std::optional<qlog::Hole>> BootRepair::find_hole(LogRepair::File file) {
   const qlog::FileExtent& extent = extents_.at(file);
   auto hole = qlog::find_hole(parts_.directory.disk, parts_.logs.directory, extent);
