@@ -11,9 +11,8 @@ namespace queen::sink {
 // does not serve the tenant.
 struct ReadAccount {
   std::shared_ptr<broker::HeldAccount> account{};
-  // Held during each read of the lake, so that the tenant's Raft replica, which owns the memory accounting
-  // behind `account`, is not closed meanwhile. It must be set if the replica can close before the lake reader
-  // does.
+  // Keeps the tenant's Raft replica open during each read of the lake, because `account` refers to memory
+  // accounting that the replica owns. Must be set if the replica can close before the lake reader does.
   std::shared_ptr<void> replica = account;
 };
 // Returns the memory account for a tenant's reads of the lake. It must be thread-safe.

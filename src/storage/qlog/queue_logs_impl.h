@@ -133,7 +133,8 @@ class QueueLogsImpl final : public QueueLogs {
   Manifest manifest_{*shared_};
   const RecoveryReport report_;
   const Layout layout_;
-  const std::uint64_t durable_index_;  // last entry of the checkpoint with which the logs were opened
+  // The index of the last entry that the checkpoint included when the logs were opened.
+  const std::uint64_t durable_index_;
   const AppendsOf appends_of_;
 
   mutable SharedMutex logs_mutex_;

@@ -25,8 +25,8 @@ Error row_corruption(Keyspace keyspace, BytesView key, std::string_view what);
 struct ScanPosition {
   Keyspace keyspace{};
   Bytes after;
-  // If not 0, the scan has finished the tables of a checkpoint file, and continues in the file's journal with
-  // the blocks below this number.
+  // If not 0, the scan has finished the checkpoint file's tables and is in its journal of recent changes,
+  // where the blocks with a lower number than this remain to be read.
   std::uint64_t journal_block = 0;
 };
 // Returns the start of the table that follows `keyspace`, or nullopt after the last one.

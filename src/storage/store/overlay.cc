@@ -130,8 +130,8 @@ void Overlay::put(Keyspace keyspace, BytesView key, BytesView value) {
 }
 
 bool Overlay::erase(Keyspace keyspace, BytesView key) {
-  // Record an erasure only if the row exists. A missing row cannot appear in the underlying store later,
-  // because this overlay already includes the writes of all unapplied log entries.
+  // Record the deletion only if the row exists. A missing row cannot appear in the underlying store later,
+  // because this overlay already includes the writes of all log entries that are not applied yet.
   if (!find(keyspace, key)) return false;
   add({keyspace, key, std::nullopt});
   return true;
@@ -236,7 +236,7 @@ std::optional<View::Row> Overlay::last_at_or_below(Keyspace keyspace, BytesView 
     if (change.value) planned = Row{Bytes(change.key), Bytes(*change.value)};
   }
 
-  // Step back to the last row of the underlying store that no planned change replaces or erases.
+  // Search backwards for the last row of the underlying store that this overlay has not replaced or deleted.
   std::optional<Row> base = base_.last_at_or_below(keyspace, prefix, to);
   while (base && index->find(base->key) != nullptr) {
     if (planned && planned->key >= base->key) return planned;

@@ -61,8 +61,8 @@ class GroupRestore {
     Status done = append_last(*replica::make_membership_entry(membership, term, now_us()));
     if (done) done = parts_.disk.make_dirs(settings_.directory + "/raft");
     if (done) done = replica::save_state(parts_.disk, settings_.directory, state);
-    // Mark the log as purged up to the new entry, so that Raft never reads the earlier entries, some of which
-    // may have term 0. New members load a snapshot instead.
+    // Tell Raft that its log has been dropped up to the membership entry just appended, so that it never
+    // reads the earlier entries, some of which may have term 0. New members load a snapshot instead.
     return done ? replica::save_purged(parts_.disk, settings_.directory, index) : done;
   }
 

@@ -33,21 +33,22 @@ Error boot_error(std::string text) {
   return Error{Errc::corrupt, std::move(text)};
 }
 
-// An error for a directory whose data is intact. It is not Errc::corrupt, so that the operator is not shown
-// the remedy for damage.
+// Returns the error for a data directory that cannot be used although its data is intact. It is not
+// Errc::corrupt, which would show the operator advice on repairing damage.
 Error unusable_directory(std::string text) {
   return Error{Errc::invalid, std::move(text)};
 }
 
-// Releases the disk reserve if the volume is nearly full. Without free space, opening the checkpoint would
-// fail, because LMDB cannot write its lock file.
+// If the volume is nearly full, frees the disk space that the node has set aside for emergencies. Without
+// free space, opening the checkpoint would fail, because LMDB cannot write its lock file.
 void release_reserve_if_full(const Settings& settings, disk::Disk& disk, const Logger& log) {
   const auto use = disk.volume(settings.directory);
   if (use && use->free_bytes < kBootBytesMin)
     DiskReserve(disk, settings.directory, settings.reserve_bytes, log).release();
 }
 
-// Durability depends on locks, syncs and renames, which some file systems do not implement reliably.
+// Logs a warning if `directory` is on a kind of file system whose locks, syncs or renames may be unreliable,
+// because durability depends on them.
 void warn_of_file_system(const std::string& directory, disk::Disk& disk, Logger log) {
   const std::string kind = disk.unreliable_file_system(directory);
   if (kind.empty()) return;

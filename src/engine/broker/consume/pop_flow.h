@@ -85,14 +85,14 @@ class PopFlow {
   void release(const std::string& tenant, const std::string& group, Uuid lease_id,
                const PopResponse& response);
   void release_parked() { waiters_.release_all(); }
-  // Retries parked pops of the queues that `batch` pushes to, so that the entry that stores a message can
-  // also lease it. Returns true if it submitted a pop.
+  // Retries the waiting pops of the queues that the commands in `batch` push to, so that one log entry can
+  // both store a message and lease it. Returns true if it submitted a pop.
   bool wake_for(std::span<const Pending> batch);
   // Retries the queue's waiting pops that may get messages, after an entry has changed the queue. Pops that
   // wait for a single partition are left to wake_pinned().
   void wake(const QueueName& name);
-  // Retries the queue's waiting pops at the given log time. Pops that wait for a single partition are left to
-  // wake_pinned().
+  // Sets a timer that retries the queue's waiting pops at `timestamp_us`, in the clock that stamps log
+  // entries. Pops that wait for a single partition are left to wake_pinned().
   void wake_at(const QueueName& name, std::int64_t timestamp_us);
   // Retries the pops that wait for a single partition (pinned pops) and that `wake_ups` cover. The caller may
   // skip this unless has_pinned() is true.

@@ -40,7 +40,7 @@ struct QueueName {
 
 // Why a pop stopped waiting.
 enum class PopWake : std::uint8_t {
-  retry,  // there may be messages
+  retry,  // messages may have become available, so the pop should try again to lease some
   timer,
   interrupted,  // by its client or by release_all()
   refused,      // the pop was cancelled, or release_all() was called, before it began to wait
@@ -51,8 +51,8 @@ enum class PopWake : std::uint8_t {
 using IndexHook =
     boost::intrusive::set_member_hook<boost::intrusive::link_mode<boost::intrusive::auto_unlink>>;
 
-// A pop in progress. `in_line` and `paced` change only while the pop is not parked. The fields after them are
-// guarded by the mutex of PopWaiters.
+// The state of a pop request in progress. `in_line` and `paced` change only while the pop is not waiting for
+// messages. The fields after them are guarded by the mutex of PopWaiters.
 struct PopCall {
   const QueueName name;
   const std::string group;
@@ -69,8 +69,8 @@ struct PopCall {
   Completer<PopWake> resume{};    // ends the pop's wait; set while it waits
   std::uint64_t ticket = 0;       // orders the waiting pops, oldest first; 0 if this pop has never waited
   std::int64_t parked_until = 0;  // when the current wait times out, in monotonic µs
-  // Only for a pop of a single partition: the time of the earliest wake-up since watch(), in monotonic µs,
-  // and the pop's link in the index by partition.
+  // The earliest monotonic time (µs) at which the pop must be woken, as requested since it last called
+  // watch(). This and `index_hook` are used only by a pop of a single partition.
   std::int64_t wake_at = INT64_MAX;
   IndexHook index_hook{};
 };
@@ -84,12 +84,12 @@ class PopWaiters {
   // Registers a pop until leave(). Wake-ups are counted only for queues with a registered pop.
   void enter(const PopCall& pop);
   void leave(PopCall& pop);
-  // Starts to watch for wake-ups, and returns the queue's count of them. Call it before the pop tries to
-  // lease messages, and pass the result to park().
+  // Returns how often the queue's pops have been woken so far. Call it before the pop tries to lease
+  // messages, and pass the result to park(), which then does not miss a wake-up that came in between.
   std::uint64_t watch(PopCall& pop);
-  // Waits for a wake-up, `recheck_mono_us` or the pop's `stop_claiming_at`. If the group has a rate or
-  // concurrency limit, only its oldest waiting pop waits for `recheck_mono_us`, so a pop that stops waiting
-  // must wake the next.
+  // Suspends a pop until it is woken, or until the time `recheck_mono_us` or its own deadline. If the
+  // consumer group has a rate or concurrency limit, only its oldest waiting pop uses `recheck_mono_us`, so a
+  // pop that stops waiting must wake the next.
   Task<PopWake> park(PopCall& pop, std::uint64_t wakes_before, std::int64_t recheck_mono_us);
 
   struct Line {
@@ -97,7 +97,8 @@ class PopWaiters {
     // Whether the group has a rate or concurrency limit, as its oldest waiting pop saw it.
     bool paced = false;
   };
-  // Counts a wake-up of the queue, and returns the consumer groups that have a line of waiting pops.
+  // Counts a wake-up of the queue, so that pops that are about to wait retry instead. Returns the consumer
+  // groups that have pops waiting in line, for the caller to wake.
   SmallVector<Line, 2> count_wake(const QueueName& name);
   // Wakes the `count` oldest pops that wait in line for the consumer group. Returns true if any pop was
   // woken.
@@ -108,8 +109,8 @@ class PopWaiters {
 
   // Returns whether any pop of a single partition is watching for wake-ups.
   bool has_pinned() const;
-  // Wakes the pops of single partitions that `wake_up` covers, except those that wait in their group's line:
-  // at `mono_us`, or now if that is empty.
+  // Wakes the single-partition pops whose partition and consumer group match `wake_up`, at the time `mono_us`
+  // or, if that is empty, now. Pops that wait their turn in their group's line are not woken.
   void wake_pinned(const WakeUp& wake_up, std::optional<std::int64_t> mono_us);
 
   // parked() counts parked pops by queue; waiting() counts all registered pops.

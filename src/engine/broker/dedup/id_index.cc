@@ -178,7 +178,7 @@ void IdIndex::select(Pid pid, BytesView hashes, std::int64_t before_us,
     const MutexLock lock(mutex_);
     for (std::size_t i = 0; i < count; ++i)
       keys[i] = id_key(chain_.seed(), pid, hashes.substr((first + i) * kHashBytes, kHashBytes));
-    // The prefetches have a loop of their own, so that their TLB misses overlap.
+    // Prefetch the Bloom filter's memory for all keys before testing any, so that the TLB misses overlap.
     for (std::size_t i = 0; i < count; ++i) filters_[keys[i] >> kShardShift].prefetch(keys[i]);
     for (std::size_t i = 0; i < count; ++i)
       if (until_us_ < before_us || filters_[keys[i] >> kShardShift].may_contain(keys[i]))

@@ -37,8 +37,8 @@ class RunChain {
   // Loads the longest sequence of valid index files that covers log time from 0 without a gap and does not
   // reach beyond the last applied entry. Removes all other files.
   void open();
-  // Adds an index file for the appends from until_us() to `until`. A checkpoint must already include all of
-  // these appends.
+  // Adds a file to the deduplication index, for the messages stored between the end of the last file and the
+  // time `until`. A checkpoint must already include all of these messages.
   Status extend(std::int64_t until);
   // Merges index files, and drops the transaction ids that no queue needs any more.
   Status compact();

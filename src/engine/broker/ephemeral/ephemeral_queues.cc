@@ -210,8 +210,8 @@ Task<RequestResult<EphemeralQueues::Popped>> EphemeralQueues::pop(ephemeral::Pop
 
 Task<CallResult> EphemeralQueues::pop_once(ephemeral::PopRequest request, ephemeral::TenantQuota max,
                                            std::stop_token stop) {
-  // A pop that has reserved memory does not wait for messages, because other pops could not use that memory
-  // meanwhile.
+  // A pop that has reserved memory for its response must not wait for messages to arrive, because it would
+  // keep that memory from other pops meanwhile.
   if (request.reserved_bytes > 0) request.wait_until_us.reset();
   std::optional<std::stop_callback<UniqueFunction<void()>>> cancel;
   if (router_) {
@@ -289,7 +289,8 @@ Task<void> EphemeralQueues::apply_declaration(ephemeral::QueueName name, store::
 // in memory yet.
 void EphemeralQueues::load(const ephemeral::QueueName& name, const store::EphemeralRow& row) {
   engine_.declare(name, declaration_of(row));
-  // Do not recreate a queue that was deleted after its row was read.
+  // If the queue was deleted after the caller read `row`, the line above has recreated it in memory. Undo
+  // that.
   if (!stored_declaration(broker_, name)) engine_.remove(name);
 }
 

@@ -86,14 +86,16 @@ class CleaningPass {
   // The random seed for hashing record keys, so that producers cannot choose keys that collide.
   std::array<unsigned char, 16> secret_{};
   boost::unordered_flat_map<Hash128, std::int64_t, PrefixHash> newest_;
-  // The next offset whose key is to be noted in `newest_`, and the next offset to load into `input_`.
+  // Compaction reads the records twice: to find each key's newest offset, and then to copy those that it
+  // keeps. These are the next offsets of the first and of the second reading.
   std::int64_t mapped_ = 0, loaded_ = 0;
   query::Block input_;
   std::size_t taken_ = 0;  // how many records of `input_` have been kept or dropped so far
-  // How many records and bytes of the partition follow the previously compacted record that has_expired()
-  // last examined. Retention by count and size compares them with its limits.
+  // The number and size of the partition's records that are newer than the one last tested for expiry. They
+  // decide whether that record is beyond the retention limits by count and by size.
   std::int64_t later_records_, later_bytes_;
-  // Writes the surviving records in blocks. Empty until the `begin` command has taken effect.
+  // Encodes the records that compaction keeps into blocks. Unset until the command that begins the compaction
+  // has taken effect.
   std::optional<query::BlockWriter> out_;
   qlog::PayloadCompressor compressor_;
   machine::CleanedRange range_;

@@ -34,7 +34,7 @@ struct WaitingTimers {
   using QueueName = std::pair<std::string, std::string>;  // tenant and queue
   // The queues that have been full, each with a time before which it has no due timer.
   std::map<QueueName, std::int64_t> queues;
-  // No queue that is missing from `queues` has a timer due before this time.
+  // Where the search resumes for all queues that are not in `queues`: none of their timers is due earlier.
   std::int64_t others_from_us = 0;
 
   // Moves the times from which the search for due timers resumes back to `due_us`. Call it before each

@@ -79,11 +79,12 @@ void Pipeline::start(const OpenedStorage& recovered, Executors& executors, Execu
   if (cluster_)
     return sequencer_.start(next, cluster_->replicator_factory(*recovered.raft, executors, stages));
 
-  // Boot has replayed the entries after the checkpoint, so tell the checkpointer which logs they touched.
+  // Boot has replayed the entries that follow the last checkpoint. Report the last of them in each log to the
+  // checkpointer, so that the next checkpoint covers those logs.
   for (const auto& [log, tail] : context_.logs.recovery().replayed_tails)
     checkpointer_.applied(EntryIndex{tail}, {log}, 0);
-  // The checkpointer takes the last index that it is given as the applied index. The loop above went by log
-  // and not by index, so finish with the last replayed entry.
+  // The checkpointer treats the index in the latest call as the last applied entry. The calls above were not
+  // in index order, so end with the highest index.
   checkpointer_.applied(recovered.last, {}, 0);
   sequencer_.start(next, replica::local_replicator());
 }

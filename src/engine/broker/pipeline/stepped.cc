@@ -80,8 +80,8 @@ OutcomeTask unblock(const Submitter& submitter, machine::Command command) {
     if (step.message)
       co_return RequestError{ErrorCode::conflict, "the partition was deleted during the request"};
 
-    // The planner needs the blocking message to make a dead letter of it. Wait for a read barrier before
-    // reading the message, because this node may not have applied the push that stored it yet.
+    // The message that blocks the partition must be read, so that the command can make a dead letter of it.
+    // First wait for this node to catch up, because it may not have applied the push of that message yet.
     if (const auto passed = co_await submitter.barrier(command.deadline_mono_us); !passed)
       co_return passed.error();
     co_await resume_on(*submitter.context().threads.readers);
@@ -99,8 +99,8 @@ Task<RequestResult<GroupDeleted>> delete_group(const Submitter& submitter, std::
   if (deletion.queue) {
     queues.push_back(*deletion.queue);
   } else {
-    // Wait for a read barrier, so that the search for the group's queues sees the cursors of all earlier
-    // requests.
+    // Wait until this node has applied all earlier writes, so that the search for the consumer group's queues
+    // misses none of its cursors.
     machine::Command barrier{tenant, {}, machine::BarrierCommand{}};
     if (auto failure = failure_of(co_await submitter.run_step(std::move(barrier))))
       co_return *std::move(failure);

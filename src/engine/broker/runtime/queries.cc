@@ -54,8 +54,8 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
 
 ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {
   ChangedResponse out;
-  // The response promises to cover every write up to `safe_time_us`, the time of the last applied entry. It
-  // is read before the scan, so that a write that the scan misses has a later timestamp.
+  // The response promises to list every partition that changed up to the time of the last applied entry. Read
+  // that time before scanning the partitions, so that any write that the scan misses is later.
   out.safe_time_us = machine::safe_time_us(store_.read());
   for (const ChangedEntry& entry : entries) out.entries.push_back(changed_one(tenant, entry));
   return out;

@@ -42,7 +42,8 @@ class Queries final : public QueryService {
     submitter_.context().threads.readers->post(std::move(work));
   }
 
-  // wake() runs the on_partition_append() callbacks that `wake_ups` cover, and wake_all() runs all of them.
+  // wake() runs the callbacks that wait for an append to the partitions or queues named in `wake_ups`.
+  // wake_all() runs all waiting callbacks.
   void wake(std::span<const WakeUp> wake_ups);
   void wake_all();
   bool has_waits() const;

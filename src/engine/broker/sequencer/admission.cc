@@ -97,7 +97,8 @@ void Admission::State::expire_waiters() {
     log.warn("admission_rejected", {{"times", after}, {"budget_bytes", limits.bytes_max}});
 
   for (auto& decided : expired) decided(std::nullopt);
-  // Commands that were waiting behind an expired command may fit now, and release() admits them.
+  // Commands that were queued behind one that timed out may fit the byte budget now. Releasing zero bytes
+  // admits them.
   release(0);
 }
 

@@ -29,8 +29,8 @@ struct RoutingContext {
   const LogExists& exists;
 };
 
-// Compresses the payloads that the planner rebuilt, such as after dropping duplicates. May take milliseconds:
-// do not hold the store lock.
+// Compresses the entry's message payloads that had to be rebuilt while it was made, such as after dropping
+// duplicates. May take milliseconds: do not hold the store lock.
 void settle_payloads(machine::Entry& entry, qlog::CompressorPool& compressors, int zstd_level);
 
 // Builds the replicator's proposal, which owns `entry` and all data that its records point to.

@@ -174,7 +174,8 @@ void create_missing(Cycle& cycle, Target& target) {
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
 
-// Returns an append at the end of the partition, without its messages.
+// Returns the offset, count and timestamp of an append of `count` messages at the end of the partition. The
+// caller adds the messages themselves.
 Append next_append_of(const Cycle& cycle, Pid pid, const store::Partition& partition, std::size_t count) {
   Append append;
   append.pid = pid;

@@ -28,7 +28,7 @@ struct PushBatch {
   // The records' timestamps, for the index by time. If unset, a search by time has to read the batch.
   std::optional<store::RecordTimes> times = {};
   std::size_t items() const { return frame_ends.empty() ? AppendIds{hashes}.count() : frame_ends.size(); }
-  // weight() is the size that is compared with PushCommand::batch_bytes_max.
+  // weight() estimates the batch's size in bytes, which PushCommand::batch_bytes_max limits.
   static constexpr std::uint64_t kWeight = 256, kItemWeight = 32;  // overhead per batch and per item
   std::uint64_t weight() const {
     const std::uint64_t bytes = std::max<std::uint64_t>(frames.size(), stored ? stored->raw_bytes : 0);

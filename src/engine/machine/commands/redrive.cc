@@ -44,7 +44,7 @@ store::RedrivenRow redriven_row(const View& view, const store::DeadLetterHead& h
 RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redrive,
                                      std::span<const Uuid> ids) {
   const std::uint64_t queue = store::queue_hash(redrive.tenant, redrive.queue);
-  // New redriven messages, by partition and group.
+  // How many messages this call queues for redelivery, by partition and consumer group.
   std::map<std::pair<Pid, std::string>, std::uint64_t> added;
   RedriveStepOutcome out;
   for (std::size_t copy_bytes = 0; out.taken < ids.size() && copy_bytes < cycle.bounds.redrive_copy_bytes;) {
@@ -54,7 +54,8 @@ RedriveStepOutcome move_dead_letters(Cycle& cycle, const store::RedriveKey& redr
     const auto head = store::kDlq.row_of<store::DeadLetterHead>(*found);
     if (!can_redrive(cycle.view, head)) continue;
 
-    // Count each message once. After a seek back, a group can have several dead letters of one message.
+    // Count a message only if it is not already queued for redelivery. A consumer group whose cursor was
+    // moved back can fail a message again, and so have several dead letters of it.
     if (!store::kRedriven.contains(cycle.view, {head.pid, head.group, head.offset}))
       ++added[{head.pid, std::string(head.group)}];
     RedrivenInsert insert{head.pid, std::string(head.group), head.offset,
@@ -92,8 +93,8 @@ RequestResult<RedriveOutcome> plan(Cycle& cycle, const Command& command, const R
   if (others.size() >= RedriveStartCommand::kKeptMax)
     cycle.emit(RedriveSet{std::find_if_not(others.rbegin(), others.rend(), is_running)->key, std::nullopt});
 
-  // A redrive takes only dead letters that exist at `created_at`, and its first step comes later. So a
-  // redriven message that fails again is not picked up by the same redrive.
+  // A redrive redelivers only the dead letters that exist now, and starts strictly later. A message that
+  // fails again thus becomes a newer dead letter, which this redrive does not pick up.
   RedriveOutcome out{{state_with(body.remaining), command.tenant, body.queue, body.id},
                      {.filter = body.filter,
                       .rate = body.rate,
@@ -159,8 +160,8 @@ bool can_redrive(const store::View& view, const store::DeadLetterHead& dead_lett
   if (view.find_group(partition.queue, dead_letter.group)->commits_offsets()) return false;
 
   if (dead_letter.in_log || detail::data_version(view) >= kExactRemovalVersion) return true;
-  // Before kExactRemovalVersion, the row of a redriven message cannot hold the dead letter's copy of the
-  // payload, so the log must still have the message.
+  // Until the cluster's data version reaches kExactRemovalVersion, a redelivery cannot use the dead letter's
+  // own copy of the payload. It is then possible only if the log still has the message.
   return has_record(place_of(*view.queue(partition.queue), partition, dead_letter.offset));
 }
 

@@ -47,7 +47,7 @@ struct KafkaOutcome {
   std::string error = {};
   std::int64_t offset = -1;  // the first offset of a produced batch, or the new start after DeleteRecords
   bool more = false;         // the command is unfinished and must be submitted again
-  // Data to read from disk before resubmitting; if any, nothing changed.
+  // If not empty, the command did nothing: the caller must read this data from disk and submit it again.
   std::vector<ColdRead> cold_reads = {};
   // The timestamp that the broker gave a produced batch (LogAppendTime), or -1.
   std::int64_t append_time_ms = -1;

@@ -33,10 +33,9 @@ struct LeasedRange {
   std::int64_t first = 0, last = 0;  // offsets, both inclusive
 };
 
-// Repairs a cursor written by release 0.2, which could lease messages while leaving the cursor before earlier
-// ones that retention had removed. Moves such a cursor to the start of its lease, which may have expired. The
-// gap may have been the only reason why the acks of earlier leases failed, so their expiries no longer count
-// against the message.
+// Repairs a cursor written by release 0.2, which could stay behind at offsets that retention had removed
+// while later messages were leased. Moves it to the start of its lease, even an expired one. Also forgets the
+// earlier lease expiries, because that gap may be the only reason why their acks failed.
 inline void move_to_lease(store::CursorRow& row) {
   if (!row.batch_end || !row.attempt_offset || row.on_redriven()) return;
   const std::int64_t first = *row.attempt_offset;
@@ -47,8 +46,9 @@ inline void move_to_lease(store::CursorRow& row) {
   row.expiries.reset();
 }
 
-// Returns the offsets that were delivered under a lease, including those that a partial ack has settled,
-// which may be acknowledged again. `head` must have a lease, and have been converted with to_head_cursor().
+// Returns all offsets that were delivered under the cursor's lease. Those already acknowledged are included,
+// because a client may acknowledge them again. `head` must have a lease, and have been converted with
+// to_head_cursor().
 inline LeasedRange delivered_range(const store::CursorRow& head) {
   const std::int64_t last = *head.batch_end;
   return {.first = head.lease_conflated ? last : head.batch_start.value_or(head.committed + 1), .last = last};
@@ -60,9 +60,9 @@ inline bool has_own_hashes(const store::CursorRow& row) {
   return !row.delivered.empty();
 }
 
-// Returns the offsets whose log records must not be deleted because of the cursor's lease. A conflated lease,
-// which delivers only the newest message, stores that message's hash but still needs its record for a
-// possible dead letter.
+// Returns the offsets whose log records must be kept for the cursor's lease. None are needed if the cursor
+// itself stores the id hashes of the leased messages, except for a conflated lease (which delivers only the
+// newest message): its record may be needed to make a dead letter.
 inline std::optional<LeasedRange> pinned_range(store::CursorRow row, std::int64_t now_us) {
   if (!detail::lease_live(row, now_us) || row.on_redriven()) return std::nullopt;
   if (has_own_hashes(row) && !row.lease_conflated) return std::nullopt;

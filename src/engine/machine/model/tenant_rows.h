@@ -5,11 +5,11 @@
 
 namespace queen::machine {
 
-// When a tenant is deleted, the rows of these tables are deleted first, in this order and with one effect
-// each, because other rows must go with them. Timers go before queues, because a timer that fires creates its
-// queue. KV rows also go before queues, because while a sink's registration exists, deleting a queue writes
-// new KV rows (tombstones). Quotas are deleted with an effect each too, but at the end. The effect
-// TenantPurge clears every other table of Owner::tenant.
+// The tables from which a deleted tenant's rows are removed first, in this order and one at a time, because
+// other rows must go with each. Timers go before queues, because a timer that fires creates its queue. KV
+// rows also go before queues, because while a sink is registered in them, deleting a queue writes new KV rows
+// (tombstones). Quotas are removed one at a time too, but at the end. TenantPurge clears the tenant's other
+// tables in bulk.
 inline constexpr store::TableList<store::kTimers, store::kKv, store::kEphConfig, store::kTransactors,
                                   store::kSequences, store::kErasures, store::kQueues>
     kPurgedFirst{};

@@ -184,9 +184,9 @@ bool has_distinct_key_names(const store::View& view) {
   if (store::kFlags.contains(view, kDistinctKeyNamesFlag)) return true;
   if (detail::data_version(view) < kDistinctKeyNamesVersion) return false;
 
-  // The rule that gives each key its own partition takes effect only once no open Kafka transaction has
-  // records for a topic that is partitioned by key. The commit of such a transaction could still create a
-  // partition under the older rule, in which keys can share one.
+  // Keep the older naming of partitions, in which two record keys can share one, while an open Kafka
+  // transaction has records for a topic that is partitioned by key. Its commit could still create a partition
+  // with such a name.
   bool staged_keys = false;
   store::kStaged.each(view, {}, [&](const store::Stored<store::StagedKey, store::StagedRow>& entry) {
     const store::StagedKey key = entry.key();

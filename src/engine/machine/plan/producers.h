@@ -55,8 +55,8 @@ class Transactor {
 // Issues a producer id: the current log time, or the last id plus one if that is higher. An id is therefore
 // not issued again even after an older backup has been restored.
 store::Producer new_producer(Cycle& cycle);
-// Returns whether a restore may have lost batches of the producer in a partition. `written_at` is when the
-// producer's last known batch was stored there, or 0 if none is known.
+// Returns whether restoring a backup may have lost record batches that this Kafka producer wrote to a
+// partition. `written_at` is when its last known batch was stored there, or 0 if none is known.
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at);
 // Sets the consumer group's cursors to the offsets that a Kafka transaction has staged in `row`. May reject
 // the command.

@@ -13,8 +13,8 @@ void index_times(Cycle& cycle, const Append& append, std::string_view name, cons
 // Merges the offset ranges of the index by time that now lie below the partition's start, which has just
 // advanced from `old_start`.
 void trim_time_index(Cycle& cycle, Pid pid, std::int64_t old_start);
-// In the index by time, replaces the ranges that cover any offset below `end` by a single range whose time is
-// unknown.
+// Drops the timestamps of the offsets below `end` from the partition's index from timestamps to offsets. All
+// index entries that cover such an offset become a single entry with an unknown time.
 void forget_times(Cycle& cycle, Pid pid, std::int64_t end);
 
 }  // namespace queen::machine::detail

@@ -39,9 +39,9 @@ std::optional<machine::ColdRead> ReplayOrder::lookup_for(const store::View& view
                            .bytes_max = LakeRange().bytes_max};
 }
 
-// Visits, round-robin and at most once each, the partitions that have records in the row groups loaded from
-// the lake. Returns reads for up to one pop's worth of messages. A partition leaves the rotation once the
-// consumer group has read all its loaded records.
+// Chooses what the next pop reads from the Parquet row groups that were loaded from the lake: up to one pop's
+// worth of messages, taking their partitions round-robin and at most once each. A partition leaves the
+// rotation once the consumer group has read all its loaded records.
 std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::GroupId id,
                                                        const machine::PopOutcome& asked) {
   const MutexLock lock(mutex_);
@@ -59,8 +59,8 @@ std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::Gr
                                                                : std::nullopt;
     if (!lookup) continue;
 
-    // The partition goes to the back of the rotation. If it cannot be popped now, for example because it is
-    // leased, it is tried again later.
+    // Put the partition at the back of the round-robin list, so that it is tried again later even if it
+    // cannot be popped now, for example because it is leased.
     replay.unread.push_back(pid);
     if (store::ready_at(view, pid, *group) > machine::safe_time_us(view)) continue;
     if (lookup->kind == machine::ColdRead::Kind::appends) {
@@ -72,7 +72,8 @@ std::vector<machine::ColdRead> ReplayOrder::take_turns(Replay& replay, store::Gr
   return out;
 }
 
-// Returns the place in the lake of the first message that `lookup` asks for, or nullopt if it is not found.
+// Returns the timestamp and partition at which a scan of the lake finds the first message that `lookup` asks
+// for, or nullopt if the lake does not have it.
 Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead lookup) {
   if (lookup.kind == machine::ColdRead::Kind::start) co_return LakePosition{.ts_us = lookup.since_us};
 
@@ -83,17 +84,17 @@ Task<std::optional<LakePosition>> ReplayOrder::position_of(machine::ColdRead loo
   const auto head = co_await history_.read(*partition);
   if (!head || head->read.messages.empty()) co_return std::nullopt;
 
-  // A consumer group that is at offset 0 is probably new, and needs the other partitions too. So its replay
-  // starts with the file's first Parquet row group, instead of the row group of this partition.
+  // A consumer group at offset 0 is probably new, and needs the other partitions too. So name no partition,
+  // which makes the scan of the lake start at the beginning of the Parquet file.
   co_return LakePosition{.ts_us = head->read.messages.front().ts_us,
                          .partition = lookup.from == 0 ? "" : partition->range.partition};
 }
 
 std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::GroupId id,
                                                       const LakeStep& step) {
-  // The partitions still in `unread` have records in the previously loaded row groups, but could not be
-  // popped, for example because they were leased. Keep track of a bounded number of them; the others are read
-  // when a pop asks for them.
+  // Newly loaded Parquet row groups replace the previous ones. Remember only a bounded number of the
+  // partitions that still have unread records in those, for example because they were leased. The others are
+  // read when a pop asks for them.
   replay.unread.resize(std::min(replay.unread.size(), bounds_.kept_runs.get()));
   std::map<Pid, Run> earlier = std::exchange(replay.runs, {});
   for (const Pid pid : replay.unread) replay.runs.insert(earlier.extract(pid));
@@ -119,15 +120,15 @@ std::optional<machine::ColdRead> ReplayOrder::install(Replay& replay, store::Gro
     if (is_behind && behind_count++ == 0) behind = lookup;
   }
 
-  // If the loaded row groups have nothing for the consumer group, forget the position in the lake. The next
-  // load then starts at the message that a pop asks for.
+  // Continue the scan of the lake after these row groups only if they had messages for the consumer group.
+  // Otherwise the next scan starts at whichever message a pop asks for.
   replay.position = added > 0 ? std::optional(step.next) : std::nullopt;
   return 2 * behind_count > added ? behind : std::nullopt;
 }
 
-// Loads the next row groups of a replay from the lake or, if the replay has no position yet, those with the
-// first message of `start`. Several pops may do this at once: they share the downloads, and only the first to
-// finish updates `replay`.
+// Loads the next Parquet row groups for a consumer group that is reading the lake. If it has no position
+// there yet, loads those with the first message that `start` asks for. Several pops may do this at once: they
+// share the downloads, and only the first to finish updates `replay`.
 Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const PartitionHistory& any,
                                 machine::ColdRead start) {
   const auto locked = [this](const auto& work) {
@@ -141,8 +142,8 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   if (!from) co_return;
 
   auto scanned = co_await history_.scan(any, *from);
-  // If the row groups cannot be loaded, continue as if there were none. The error is not lost: the pop then
-  // reads the lake directly, and fails if that read fails too.
+  // If the scan of the lake failed, continue as if it had found nothing. The error is not lost: the pop then
+  // reads its own partition from the lake, and fails if that read fails too.
   const LakeStep step = std::move(scanned).value_or(LakeStep());
   const auto behind = locked([&] {
     mutex_.assume_held();
@@ -150,8 +151,8 @@ Task<void> ReplayOrder::advance(Replay& replay, store::GroupId id, const Partiti
   });
   if (!behind) co_return;
 
-  // Most partitions have unread messages from before the row groups just loaded, so the replay starts again
-  // at an earlier position in the lake.
+  // Most partitions in the row groups just loaded have older messages that the consumer group has not read,
+  // so restart the scan of the lake at one of those messages.
   const auto earlier = co_await position_of(*behind);
   if (earlier && earlier->ts_us < from->ts_us)
     locked([&] { replay = Replay{.position = earlier, .runs = {}, .unread = {}}; });
@@ -191,9 +192,9 @@ void ReplayOrder::narrow(const std::string& group, PartitionHistory& partition) 
   LakeRange& range = partition.range;
   if (found == replay->runs.end()) return;
 
-  // Leave the range unchanged if the partition's loaded records (`run`) begin outside the range's span of
-  // time. They may then include records of a deleted partition with the same name, whose offsets are
-  // unrelated.
+  // Narrow the read to the partition's records in the loaded row groups, but only if these begin within the
+  // time span being read. Otherwise they may include records of a deleted partition with the same name, whose
+  // offsets are unrelated.
   const Run& run = found->second;
   const bool starts_in_run =
       std::cmp_greater_equal(range.from, run.first) && std::cmp_less_equal(range.from, run.last);

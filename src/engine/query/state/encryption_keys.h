@@ -26,7 +26,9 @@ enum class KeyState : std::uint8_t {
   // The encryption key is no longer in use, so nodes need not have it. A node without it does not deliver
   // payloads that were encrypted with it. The store keeps no record of a retired key.
   retired,
-  lost,  // a payload that needs this encryption key is delivered as a JSON string of its ciphertext
+  // The key is gone for good. A payload that was encrypted with it is delivered undecrypted, as a JSON
+  // string.
+  lost,
 };
 
 // Reads the replicated record of which encryption keys are in use. Thread-safe. The caller must not hold the

@@ -7,11 +7,11 @@
 
 namespace queen::query {
 
-// Returns the name of the replicated value in which a node reports the log index through which it has removed
-// erased data from its files. A node that is not in a cluster is node 0.
+// Returns the key under which `node` reports its progress with erasures to the cluster: the log index up to
+// which its files hold no erased data. A node that is not in a cluster is node 0.
 std::string purged_through_flag(std::uint64_t node);
-// Returns the name of the replicated value in which a node reports the id of the data directory from which it
-// has removed erased data. Release 0.1 does not set it.
+// Returns the key under which `node` tells the cluster which data directory, by id, it has cleared of erased
+// data. Release 0.1 does not write this key.
 std::string purged_directory_flag(std::uint64_t node);
 
 // Returns whether the queue may hold erased data because the state was restored from a backup, and the
@@ -36,18 +36,18 @@ class ErasureReads {
   std::vector<std::string> queues(store::ErasureStage stage, std::string_view tenant) const;
   // Returns whether a sink with another name than `sink` may have written a lake of the queue.
   bool has_other_lake(std::string_view tenant, std::string_view queue, const std::string& sink) const;
-  // Returns the time, in µs, before which the queue's lake may have rows whose Kafka key is `partition`, but
-  // which are in other partitions. Erasing a partition must remove those too. They exist if the lake has
-  // outlived a Kafka topic of the same name. Returns nullopt if `partition` is a partition number of the
-  // present topic, and so is not a key.
+  // Erasing a partition must also remove the lake's rows that have its name as their Kafka key but lie in
+  // other partitions, as a deleted Kafka topic with the queue's name may have left. Returns the time, in µs,
+  // before which such rows may exist, or nullopt if `partition` is a partition number of the present topic,
+  // and so is not a key.
   std::optional<std::int64_t> keys_elsewhere_before(std::string_view tenant, std::string_view queue,
                                                     std::string_view partition) const;
   // Returns whether the queue may hold erased data, because the state was restored from a backup and the sink
   // has yet to reapply the later erasures.
   bool may_lack_erasures(std::string_view tenant, std::string_view queue) const;
-  // Returns whether the broker itself has produced messages in the queue, for example by firing timers, since
-  // the sink last reapplied the erasures after a restore. Such messages may contain erased data
-  // (machine::DerivedMessages).
+  // Returns whether the queue has messages that the broker made from stored timers, dead letters or open
+  // transactions before the sink could reapply erasures to those. After a restore, such messages may bring
+  // back erased data (see machine::DerivedMessages).
   bool has_derived_messages(std::string_view tenant, std::string_view queue) const;
   // Returns the log index that is stored in the replicated value `flag`, or 0 if it is not set. `flag` is
   // machine::kErasedThroughFlag or a purged_through_flag().

@@ -82,8 +82,8 @@ std::optional<StreamsPartitionPage> StreamsReads::partitions(const std::string& 
           {.pid = pid, .queue = std::move(row->queue), .name = std::move(row->partition), .updated_us = 0});
     }
 
-    // A partition is left out if any of its state rows was updated after `untouched_since_us`. Its remaining
-    // rows are then skipped.
+    // If the caller asks only for partitions whose stream state is unchanged since some time, one newer row
+    // removes the partition from the result, and its remaining rows are skipped.
     std::int64_t& newest = page.partitions.back().updated_us;
     newest = std::max(newest, stored.row().updated);
     if (filter.untouched_since_us && newest > *filter.untouched_since_us) {

@@ -36,8 +36,8 @@ std::optional<Limit> LimitFinder::find(const store::View& view, Pid pid, const s
   const store::Group* group = view.find_group(queue.id, name);
   if (group == nullptr || group->commits_offsets()) return std::nullopt;
 
-  // Report no limit for messages that are paused or delayed, because they would not be delivered without the
-  // limit either.
+  // Do not name a rate or concurrency limit as the cause of the backlog if the messages are paused or
+  // delayed, because they would not be delivered anyway.
   if (queue.row->pauses.stops(name) || queue.row->pauses.stops(pid)) return std::nullopt;
   const store::CursorRow stored = view.cursor(pid, group->id).value_or(store::CursorRow{});
   if (stored.retry_at > now_us) return std::nullopt;

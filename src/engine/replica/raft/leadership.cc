@@ -47,8 +47,8 @@ void Leadership::submit() {
   }
 
   proposals_ += entries.size();
-  // The result is ignored: Consensus refuses the entries only if this node has just lost leadership. They
-  // then never commit, which the broker learns when entries of another term commit at their indexes.
+  // The result of propose() is ignored, because it fails only if this node has just lost leadership. The
+  // broker learns that the entries were dropped when entries of another term commit at their indexes.
   if (!entries.empty()) context_.consensus->propose(entries);
 
   if (!reads_waiting()) return;

@@ -54,8 +54,8 @@ Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View&
   });
   if (!read) return std::move(read).error();
 
-  // Entry 1 counts as committed even without a checkpoint, because all initial members of a cluster write the
-  // same entry 1.
+  // Without a checkpoint, treat entry 1, the cluster's initial membership, as committed. That is safe because
+  // all founding members write the same entry 1.
   if (log.checkpoint.value == 0 && !log.memberships.empty()) {
     log.membership = log.memberships.front();
     log.memberships.erase(log.memberships.begin());
@@ -251,9 +251,9 @@ qlog::Options member_log_options(const RaftDirectory& directory, SavedState& sta
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
   options.may_cut_synced = voters > 1 || settings.force_recover;
 
-  // The damaged end of a log can be repaired only if each record ends with the cluster's secret, which is so
-  // if the membership has a `marker`. Before its first checkpoint a node does not know the membership, and
-  // assumes that the records have it.
+  // Recovery may truncate the damaged end of a log only if real records can be told from forged ones, by the
+  // cluster's secret `marker` at the end of each. Before its first checkpoint a node does not know whether
+  // the cluster has a marker, and assumes that it does.
   const bool repairs_tail = membership.members.empty() || membership.marker != 0;
   if (voters > 1 && !settings.force_recover && repairs_tail)
     options.checkpoint_term = applied_term_at(store, machine::applied_index(store));
@@ -286,16 +286,16 @@ Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, co
     if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
   }
 
-  // Truncating a damaged log may have removed the last membership entry that this node had put into effect.
-  // The earlier membership entries were committed too, so the last that remains takes its place.
+  // Truncating a damaged log may have removed the membership entry that state.json names as committed. Name
+  // the last remaining membership entry instead, which is earlier and therefore committed too.
   if (HardState& hard = raft.state.hard; hard.doubt.term != 0 && hard.membership_commit > raft.log.last) {
     hard.membership_commit = latest_membership(raft.log).index;
     if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)
       return std::move(saved).error();
   }
 
-  // Records in state.json that the directory has data, so that a later start notices if the store and the
-  // logs are gone.
+  // Save the index of the committed membership entry in state.json. If the store and the logs later
+  // disappear, a start can tell from this index that the directory once had data.
   if (raft.state.hard.membership_commit < raft.log.membership.index) {
     raft.state.hard.membership_commit = raft.log.membership.index;
     if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved)

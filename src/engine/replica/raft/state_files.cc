@@ -20,8 +20,8 @@ struct StateFormat {
   std::array<std::string_view, N> names;
 };
 constexpr StateFormat<5> kStateFormat{1, {"node", "directory", "term", "vote", "membershipCommit"}};
-// The format of state.json while the node may lack entries that it had acknowledged. Otherwise kStateFormat
-// is written.
+// The format of state.json while the node may lack entries that it had acknowledged, because a damaged log
+// was truncated. It adds two fields to kStateFormat, which is used at all other times.
 constexpr StateFormat<7> kDoubtFormat{
     2, {"node", "directory", "term", "vote", "membershipCommit", "doubtTerm", "doubtSynced"}};
 constexpr StateFormat<1> kPurgedFormat{1, {"purged"}};

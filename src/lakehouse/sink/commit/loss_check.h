@@ -38,31 +38,35 @@ class LossCheck {
  public:
   LossCheck(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // Makes searches for lost records begin at `window`, whose upload was interrupted before this node took the
-  // queue, and which this node has now committed.
+  // Makes `window` the newest of the sink's commits that are searched for missing offsets. Call it after
+  // finishing a commit that was interrupted before this node took over the queue.
   void inherit(const CommitAction& window, std::string manifest_key);
-  // Returns the log time, in µs, from which a newly created partition belongs in the lake from offset 0.
+  // Returns the time, in µs, since which the sink has been copying the queue. A partition that was created
+  // later must be in the lake from offset 0.
   std::int64_t mirrored_since() const { return mirrored_since_; }
   void set_mirrored_since(std::int64_t us) { mirrored_since_ = us; }
 
   struct Losses {
     OffsetRanges lost;
-    // Offsets that may be lost, but may also be in a window that was not searched, or be older than the
-    // sink's start.
+    // Offsets that were not found in the lake but may not be lost: they may be in a part of it that was not
+    // searched, or have been removed before the sink began to copy the queue.
     OffsetRanges unknown;
   };
-  // Searches the lake for the offsets in `removed`, which have left the log, and returns those that are or
-  // may be lost. `inventory` is the key of the committed list of live files. The caller holds the permit of
-  // acquire_recovery_permit(). Fails only if the lease is lost or the task is interrupted.
+  // Searches the lake for the offsets in `removed`, which the log no longer has, and returns those that are
+  // or may be lost. `inventory` is the bucket key of the committed list of the lake's files. The caller must
+  // hold a permit from acquire_recovery_permit(). Fails only if this node loses its lease on the queue or the
+  // task is interrupted.
   Task<tl::expected<Losses, RunStop>> find_lost(std::vector<RemovedRange> removed, std::string inventory);
 
  private:
-  // A range of offsets that have left the log, while the lake is being searched for them.
+  // A range of offsets that the log no longer has, and the state of the search for them in the lake.
   struct Candidate : RemovedRange {
-    // A committed window mentions the partition, and `range.from` has moved past that window's offsets.
+    // True once the search has met the partition in the lake; `range` then starts after the offsets met.
     bool found = false;
-    bool in_file = false;  // the partition was found in a data file, not only in a report of lost offsets
-    // Offsets that were already counted as lost, by a log that a restore from a backup has since replaced.
+    // True if the search met the partition in a data file, and not only in a manifest's list of lost offsets.
+    bool in_file = false;
+    // Offsets that were reported as lost before the broker was restored from a backup. They are not counted
+    // again.
     OffsetRanges counted = {};
   };
   using Candidates = std::multimap<std::string, Candidate>;  // the possibly lost ranges, by partition name
@@ -85,7 +89,8 @@ class LossCheck {
   QueueContext& context_;
   Lease& lease_;
   std::uint64_t newest_k_ = 0, checkpoint_k_ = 0;
-  std::uint64_t floor_k_ = 0;  // the search for lost records reads no window up to this number
+  // The search goes back through the sink's numbered commits, and stops before it reaches this one.
+  std::uint64_t floor_k_ = 0;
   std::string newest_key_;
   std::int64_t newest_end_ = 0, checkpoint_end_ = 0;
   std::int64_t mirrored_since_ = INT64_MAX;

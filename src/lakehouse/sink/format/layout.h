@@ -35,9 +35,9 @@ struct LakePath {
   std::string queue;
 };
 struct WindowBounds {
-  std::uint64_t k = 0;       // window number, starting at 1
-  std::int64_t t_start = 0;  // the window has the records from this log time on, µs
-  std::int64_t t_end = 0;    // the window has the records before this log time, µs
+  std::uint64_t k = 0;       // the window's position among the sink's commits of the queue, from 1
+  std::int64_t t_start = 0;  // the earliest record timestamp that the window covers, in µs
+  std::int64_t t_end = 0;    // the window covers only records with an earlier timestamp, in µs
   bool operator==(const WindowBounds&) const = default;
 };
 struct PartitionRun {  // The offsets in a data object that holds a single partition (layout per-partition).
@@ -51,10 +51,11 @@ struct PartitionRun {  // The offsets in a data object that holds a single parti
 // `hour=` is left out only with Align::day. `extension` has no leading dot.
 std::string data_key(const LakePath& path, Align align, const WindowBounds& bounds,
                      std::string_view extension, const PartitionRun* run = nullptr);
-// Returns the window number in the key or URL of a data object (`…/w-<number>-…`), or nullopt for any other
-// name.
+// Returns the number of the sink's commit (window) that wrote a data object, from its key or URL
+// (`…/w-<number>-…`), or nullopt for any other name.
 std::optional<std::uint64_t> window_of_key(std::string_view key);
-// Returns the common key prefix of a window's data objects.
+// Returns the key prefix shared by all data objects of one window, the span of time that the sink commits as
+// a unit.
 std::string window_prefix(const LakePath& path, Align align, const WindowBounds& bounds);
 // The `queue=…` segment of the queue's keys.
 std::string queue_segment(const LakePath& path);
@@ -70,13 +71,13 @@ std::string table_key(const LakePath& path);
 // Returns the prefix of the queue's data objects, then that of its manifests and checkpoints.
 std::vector<std::string> queue_prefixes(const LakePath& path);
 // Returns `<prefix>/_queen/tenant=…/queue=…/data/<generation>-<hash>.<extension>`, the key of an object that
-// table maintenance writes. `generation` is the window number of the last commit of maintenance. `sha256` is
-// of the object's content, in hex.
+// table maintenance writes. `generation` is the sequence number of the last commit that maintenance made.
+// `sha256` is the hash of the object's content, in hex.
 std::string maintenance_key(const LakePath& path, std::uint64_t generation, std::string_view sha256,
                             std::string_view extension);
 // Returns the key of the marker object that garbage collection writes before it deletes manifests. The marker
-// has the number of a committed window, and so still shows how far the lake has got. It sorts after the data
-// objects, so a listing of the newest ones finds it.
+// holds the number of the sink's latest commit, so that the bucket still shows how far the queue was copied.
+// Its key sorts after the data objects, so a listing of the newest ones finds it.
 std::string maintained_key(const LakePath& path);
 // Returns whether `key` is a data object, or an object written by table maintenance, of the same queue as the
 // key `beside`. The key prefix may differ.
@@ -88,7 +89,8 @@ std::string probe_key(std::string_view prefix);
 bool is_relative_key(std::string_view key);
 // Returns whether `key` is a metadata file of the queue's table, under this prefix or an earlier one.
 bool is_table_file_key(const LakePath& path, std::string_view key);
-// Returns the window number, or nullopt if `key` is not a valid checkpoint key of this queue.
+// Returns the number of the sink's commit at which the checkpoint object `key` was taken, or nullopt if `key`
+// is not a valid checkpoint key of this queue.
 std::optional<std::uint64_t> parse_checkpoint_key(const LakePath& path, std::string_view key);
 
 // These functions return the keys of a sink's KV rows for one queue, in the namespace `queen-s3` of the
@@ -100,8 +102,8 @@ std::string start_key(std::string_view sink, std::string_view queue);
 std::string continue_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
 
-// The KV keys of a queue's user-defined columns and table policy have no sink name, because all sinks of the
-// tenant share them.
+// Returns the KV key of a queue's user-defined table columns. Like the key of its table policy, it has no
+// sink name, because all sinks of the tenant share the setting.
 std::string columns_key(std::string_view queue);
 inline constexpr std::string_view kTablePolicyPrefix = "table:";
 std::string table_policy_key(std::string_view queue);

@@ -19,9 +19,9 @@ namespace queen::sink {
 // inventory (the stored list of live files). Not thread-safe.
 class LiveFiles {
  public:
-  // Iterates over the lake as of the commit `head`, of which it uses `k`, `t_end`, `manifest` and
-  // `inventory`. With `after_k` > 0 it yields only the windows with higher numbers; the inventory must then
-  // cover none of those.
+  // Iterates over the lake as of the sink's commit `head`, of which it uses `k`, `t_end`, `manifest` and
+  // `inventory`. With `after_k` > 0 it yields only the files of commits with a higher number; the stored list
+  // of live files must then include none of those commits.
   explicit LiveFiles(const Committed& head, std::uint64_t after_k = 0);
 
   bool done() const { return !root_due_ && k_ <= floor_k_ && pages_left_ == 0; }
@@ -32,12 +32,13 @@ class LiveFiles {
   // not advanced.
   Result<FilePage> read(const std::optional<Bytes>& content);
 
-  // Returns the window number of the manifest that is to be read next, or 0 if the next object is a part of
-  // the inventory (the stored list of live files).
+  // Returns the number of the sink's commit (window) whose manifest is to be read next, or 0 if the next
+  // object is a part of the stored list of live files.
   std::uint64_t next_window() const { return root_due_ || k_ <= floor_k_ ? 0 : k_; }
-  // Skips the window manifests that have not been read yet, and returns how many they are.
+  // Skips the commit manifests that the iteration has not read yet, and returns their number.
   std::uint64_t skip_windows();
-  // The manifest that the last read() parsed, if it parsed one.
+  // Returns the manifest that the last read() parsed, which lists the files of one commit of the sink. Empty
+  // if that call parsed another kind of object.
   const std::optional<Manifest>& window() const { return window_; }
   void release_window() { window_.reset(); }
   // Returns the root of the stored list of live files. It is empty until the first read(), and if the lake

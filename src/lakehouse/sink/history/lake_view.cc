@@ -20,8 +20,9 @@ constexpr std::size_t kSearchedFilesMax = 32'768;
 // Bytes that a read hashes or decodes before it yields the shared thread to other tenants.
 constexpr std::uint64_t kTurnBytes = 1 << 20;
 
-// A cached value is named by an object's key and one of these numbers. Each type of value has its own,
-// because a forged inventory may use one key for several types, and a value must not be read as another type.
+// A cache key consists of an object's key and one of these numbers, which gives the type of the cached value.
+// A forged list of files may name one object in several roles, and a value must never be read as another
+// type.
 constexpr std::uint64_t kRootPart = 0, kPagePart = 1, kTextPart = 2, kWindowsPart = 3, kLayoutPart = 4,
                         kBlockParts = 1ULL << 32, kRangeParts = 2ULL << 32, kRowsParts = 3ULL << 32;
 
@@ -230,8 +231,8 @@ LakeView::Load LakeView::load_windows() {
     const auto json = co_await cached<std::optional<Bytes>>(key, kTextPart, load_json(key, unparsed));
     if (!json) co_return json.error();
     auto older = windows.read(**json);
-    // If the manifest is corrupt, the error replaces its text in the cache. The text would otherwise be
-    // parsed for each read, and never be downloaded again.
+    // If the manifest is corrupt, cache the error in place of the downloaded text. Cached text would be
+    // parsed again for every read, and a repaired manifest would never be downloaded.
     if (!older)
       co_return keep(value_name(*tenant_, key, kTextPart), older.error(), older.error().what.size()).error();
 
@@ -379,8 +380,8 @@ LakeView::Load LakeView::decode_rows(Records& records) {
   const AsyncSemaphore::Permit permit = co_await tenant_->decoding.acquire();
   if (const Status in_time = check_deadline(); !in_time) co_return in_time.error();
   const auto rows = std::make_shared<DecodedRows>();
-  // The memory of the records before decoding. The caller has already charged it to the tenant, so it is
-  // subtracted from the charge below.
+  // The memory that the undecoded records take. The caller has already charged it to the tenant, so this
+  // function charges only for what decoding adds.
   const std::uint64_t stored_bytes = records.memory_bytes();
   ReadCharge held = charge(0);
   while (true) {

@@ -43,9 +43,9 @@ class Indexer {
   std::optional<RunStop> unreadable;  // why a data file could not be read, and so was not indexed
 
  private:
-  // Returns whether to index the files from `oldest` on now. If no other maintenance job has anything to
-  // commit, indexing waits until the new files span a maintenance interval. Otherwise each commit of records
-  // would cause a second commit for the index.
+  // Returns whether the data files from `oldest` on should be indexed now: if another maintenance job has
+  // something to commit anyway, or if `oldest` is at least a maintenance interval old. Indexing at once would
+  // follow each commit of records with a second commit for the index.
   bool worth_a_window(const LiveFile& oldest) const {
     return draft_.operation != Operation::append ||
            oldest.min_ts <= draft_.complete_through - sink_.node.maintenance_interval_us;
@@ -62,8 +62,8 @@ class Indexer {
 
       for (const LiveFile& file : page->files) {
         if (file.max_ts < from_) continue;
-        // The index records its progress as a time. The output files of a merge share their time bounds, so
-        // indexing cannot stop between them.
+        // Stop at the work limit, but not between files with overlapping times, such as the outputs of one
+        // merge. The index records its progress as a timestamp, so it could not resume there.
         const bool full =
             (bytes >= draft_.bounds().indexed_bytes || files >= draft_.bounds().indexed_files) &&
             file.min_ts >= index.before;
@@ -187,8 +187,8 @@ class Indexer {
     co_return co_await insert(0, std::exchange(found_, Extents()));
   }
 
-  // Adds entries to their node of the partition index at `level`, or to its children if it overflows.
-  // `extents` is not empty, and all belong to the same node.
+  // The partition index is a trie over the hashes of partition names. Adds `extents` to the node at `level`
+  // that they all belong to, or to its children if it overflows. `extents` must not be empty.
   Task<JobResult<void>> insert(std::uint32_t level, Extents extents) {
     IndexSegment node{level, IndexSegment::prefix_of(extents.front().hash, level)};
     const auto stored = std::ranges::find_if(index.segments, [&](const IndexSegment& one) {
@@ -251,8 +251,9 @@ Task<JobResult<void>> index_files(Draft& draft, CheckIndex check) {
     draft.inventory.index = std::move(index);
   };
 
-  // A maintenance job that failed half way has removed files from `draft` without setting its operation.
-  // Indexing is then skipped, because it would set one, and so have the half-done change committed.
+  // If `draft`, the commit being prepared, removes files but is not marked as a change, an earlier
+  // maintenance job failed half way. Skip indexing, which would mark it and so have the half-done change
+  // committed.
   if (draft.operation == Operation::append && !draft.removed.empty()) co_return JobResult<void>();
   if (!draft.context.sink.calls.reads_beyond_retention(draft.context.queue)) {
     use({});

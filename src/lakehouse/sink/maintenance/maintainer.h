@@ -27,7 +27,8 @@
 
 namespace queen::sink {
 
-// The state of a queue and its lake when a round of table maintenance begins. Times are log times in µs.
+// The input of a round of Iceberg table maintenance: the sink's last commit of the queue, and the queue's
+// state. Times are in µs, in the clock that stamps log entries.
 struct MaintenanceStart {
   Committed pointer;
   std::int64_t complete_through = 0, now = 0;
@@ -43,16 +44,16 @@ class Maintainer {
 
   // Returns whether a round of table maintenance should be started now.
   bool due(const Committed& pointer);
-  // Returns whether the table of a queue that does not exist needs no maintenance, until maintained_queues()
-  // lists the queue again.
+  // For a queue that no longer exists, returns whether its Iceberg table needs no more maintenance for now.
+  // The caller may then ignore the queue until maintained_queues() lists it again.
   bool idle(const Committed& pointer) const;
   void start(MaintenanceStart from);
   bool has_window() const { return prepared_.has_value(); }
-  // Returns the commit that maintenance has prepared, numbered to follow the last commit, `pointer`. The
-  // caller carries it out and calls committed(), or stops working on the queue.
+  // Returns the change of the table's files that maintenance has prepared, as the commit that follows
+  // `pointer`, the sink's last. The caller must commit it and call committed(), or stop working on the queue.
   MaintenanceIntent window(const Committed& pointer, std::int64_t complete_through) const;
-  // Returns the first object that maintenance uploaded for the commit that it has prepared. Valid until
-  // committed().
+  // Returns the first object that table maintenance uploaded to the bucket for its pending commit. Valid
+  // until committed() is called.
   const ManifestObject& first_upload() const { return prepared_->first_upload; }
   void committed(const MaintenanceIntent& intent);
 
@@ -80,7 +81,8 @@ class Maintainer {
 
   QueueContext& context_;
   Lease& lease_;
-  // Maintenance has its own context, so that it can be interrupted without the copying of records.
+  // A separate context for maintenance, so that interrupting it does not also interrupt the copying of the
+  // queue's records.
   QueueContext job_;
   TaskGroup passes_;
   std::optional<Prepared> prepared_;

@@ -41,8 +41,8 @@ class Merge {
   std::size_t input() const { return current_.input; }
   std::uint64_t input_memory_bytes() const { return memory_bytes_; }
   const RecordDigest& dropped() const { return dropped_; }
-  // Returns how much the JSON that the merge decoded has changed the checksum of the records, so that input
-  // and output can still be compared.
+  // The merge adds decoded JSON to binary records, which changes their checksum. Returns the total change, so
+  // that the checksums of the input and the output can still be compared.
   const RecordDigest& filled() const { return filled_; }
 
  private:
@@ -67,7 +67,7 @@ class Merge {
   RecordDigest dropped_, filled_;
 };
 
-// Returns how many bytes a record counts towards the work limit of one step of a merge.
+// Returns the approximate size of a record, which counts towards the `step_bytes` limit of Merge::step().
 inline std::uint64_t step_bytes_of(const lake::Record& record) {
   return 64 + record.partition.size() + record.transaction_id.size() + record.payload.size() +
          record.decoded.size();

@@ -13,8 +13,9 @@ namespace queen::sink {
 struct OffsetRange {
   std::string partition;
   std::uint64_t from = 0, to = 0;
-  // A time span, in µs, that tells a recreated partition from an earlier one of the same name. It covers the
-  // records' timestamps if they were read, or the partition's creation to its last write if they were lost.
+  // When the offsets were written, in µs, which tells a recreated partition from an earlier one of the same
+  // name. For lost records, whose timestamps are unknown, it spans from the partition's creation to its last
+  // write.
   std::int64_t ts_min = 0, ts_max = INT64_MAX;
   bool overlaps_in_time(const OffsetRange& other) const {
     return ts_min <= other.ts_max && other.ts_min <= ts_max;
@@ -31,13 +32,15 @@ using OffsetRanges = std::vector<OffsetRange>;
 // function may be unset.
 using TrimErased = std::function<bool(OffsetRange&)>;
 
-// Offsets that have left the log. They are not necessarily lost: before a restart, the sink may have copied
-// or skipped them.
+// Offsets that were removed from the broker's log before the running sink read them. They are not necessarily
+// lost: the sink may have copied or skipped them before it was restarted.
 struct RemovedRange {
   OffsetRange range;
-  // Offsets below this one may have left the log before the sink began to copy the queue.
+  // Offsets below this one may have been removed before the sink began to copy the queue, so their absence
+  // from the lake does not prove a loss.
   std::uint64_t mirrored_from = 0;
-  // The offsets follow the sink's last checkpoint, so no window up to that checkpoint has any of them.
+  // True if the offsets follow those in the sink's last checkpoint, so that only files committed after that
+  // checkpoint can hold them.
   bool after_checkpoint = false;
 };
 

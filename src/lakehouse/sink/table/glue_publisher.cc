@@ -61,9 +61,8 @@ Task<Status> GluePublisher::attempt() {
   }
 
   const bool ours = entry && entry->ours;
-  // Records the oldest snapshot that readers may still find through AWS Glue, so that garbage collection
-  // keeps its files. If Glue has no entry for this table, there are no such readers, and the latest snapshot
-  // is recorded.
+  // Note which Iceberg snapshot the AWS Glue catalog points to, so that garbage collection keeps its files.
+  // If Glue has no entry for this table, no reader depends on it, so note the latest snapshot.
   context_.glue_k = ours ? iceberg::snapshot_of(entry->metadata).value_or(0) : wanted_.first;
 
   const auto pointer = co_await read_pointer();
@@ -116,8 +115,8 @@ void GluePublisher::finish_attempt(const Status& result, std::int64_t began_us) 
   if (result) {
     failing_since_us_.reset();
     backoff_ = {};
-    // The table's entry in Glue is checked again after an interval, because anyone may change it. That of a
-    // deleted queue is not, so that the queue's task can end.
+    // Check the table's entry in the Glue catalog again after an interval, because anyone may change it. If
+    // the queue was deleted, schedule no check, so that the queue's task can end.
     due_us_ = context_.absent ? INT64_MAX : now + sink.node.maintenance_interval_us;
     if (began_us < late_requests_end_us_) due_us_ = std::min(due_us_, late_requests_end_us_);
   } else {

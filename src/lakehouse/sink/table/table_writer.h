@@ -43,15 +43,16 @@ class TableWriter {
   TableWriter(QueueContext& context, Lease& lease)
       : context_(context), lease_(lease), store_(context, lease) {}
 
-  // Uploads an Iceberg snapshot for `window`, which follows the last commit, `pointer`. It adds none if the
-  // table still lacks earlier windows. If `window` is then a change by maintenance, the table is replaced by
-  // an empty one, because it cannot catch up across such a change.
+  // Uploads an Iceberg snapshot for `window`, the sink's commit that follows its last one, `pointer`. It adds
+  // none while the table still lacks earlier commits. If in that state `window` is a change by maintenance,
+  // the table is replaced by an empty one, because it cannot catch up across such a change.
   Task<tl::expected<std::string, RunStop>> append(const Committed& pointer, const Manifest& window);
-  // Moves the Iceberg table to the current key prefix, and adds some of the committed windows that it lacks.
-  // A permanent error does not stop the copying of the queue: it is shown in the status, and the work resumes
-  // later.
+  // Moves the Iceberg table to the configured key prefix if that has changed, and adds some of the sink's
+  // commits that the table lacks. A permanent error does not stop the copying of the queue: it is shown in
+  // the status, and the work resumes later.
   Task<tl::expected<std::string, RunStop>> catch_up(const Committed& pointer);
-  // Returns whether catch_up() has more committed windows to add to the Iceberg table now.
+  // Returns whether the Iceberg table still lacks some of the sink's commits, and catch_up() is due to add
+  // them.
   bool adopting() const { return adoption_ && context_.now_us() >= retry_at_us_; }
   // Updates the queue's status and the table's version-hint.text, if they do not show the committed Iceberg
   // snapshot yet.
@@ -74,9 +75,9 @@ class TableWriter {
   TableStore store_;
   std::optional<StoredTable> stored_;  // the current Iceberg table; unset until it is loaded
   std::optional<Adoption> adoption_;
-  std::string error_;  // why the last catch_up() failed to add windows to the table; empty if it did not
-  // Monotonic times at which a failed catch_up() is retried, at which version-hint.text is next written, and
-  // by which delayed PUTs of that file must have ended.
+  std::string error_;  // why catch_up() last failed to update the Iceberg table; empty if it succeeded
+  // Three monotonic times: when to retry a failed catch_up(); when to write Iceberg's version-hint.text next;
+  // and until when a delayed earlier PUT may still overwrite that file.
   std::int64_t retry_at_us_ = INT64_MIN;
   std::int64_t hint_due_us_ = INT64_MAX;
   std::int64_t earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;

@@ -8,7 +8,8 @@
 namespace queen::sink {
 namespace {
 
-// The byte limit of each fetch of the search. The broker returns at least one record regardless.
+// The byte limit of each fetch in the search for the offset at a given time. The broker returns at least one
+// record regardless.
 constexpr std::uint64_t kProbeBytes = 4096;
 
 }  // namespace
@@ -43,8 +44,8 @@ void Seek::on_response(const FetchedEntry& entry) {
     out_of_range(entry);
     return choose();
   }
-  // An empty response does not narrow the search. Returning without choose() makes the caller fetch the same
-  // offset again, up to a limit on the number of fetches.
+  // An empty response tells nothing about where the target time is. Keep the offset to probe unchanged, so
+  // that the caller fetches it again, up to a limit on the number of fetches.
   if (entry.records.empty()) {
     if (probes_ >= probes_max_) give_up();
     return;

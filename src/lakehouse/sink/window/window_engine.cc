@@ -57,10 +57,11 @@ void WindowEngine::adopt_finished() {
   INVARIANT(s.redo.has_value(), "adopt_finished() called without a redo");
   INVARIANT(s.phase == EngineState::filling || s.phase == EngineState::upload,
             "adopt_finished() called in phase {}", static_cast<int>(s.phase));
-  // Discard the window's buffered records, which the uploaded objects already contain.
+  // The interrupted commit that is being finished has already uploaded all its objects, so discard the
+  // records that were buffered to write them again.
   if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
-  // The manifest that the earlier run uploaded lacks the lost offsets found since then, so keep them for the
-  // next window's manifest.
+  // The manifest of this commit was uploaded before the sink restarted, and lacks the lost offsets found
+  // since then. Keep them for the manifest of the next commit.
   s.table.keep_unverified_lost(std::exchange(s.closing_lost, {}));
   s.plan.reset();
   s.phase = EngineState::commit;
@@ -81,8 +82,8 @@ std::optional<Checkpoint> WindowEngine::checkpoint() {
   INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
   State& s = *state_;
   if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
-  // Drop any older checkpoint that is waiting to be written. The one returned here supersedes it, and may
-  // replace the separately stored objects that it refers to.
+  // Drop any older checkpoint of the partitions' offsets that is still waiting to be uploaded. The new one
+  // supersedes it, and may replace objects in the bucket that the older one refers to.
   s.next_checkpoint.reset();
   return s.table.positions(s.k, *s.committed_end);
 }
@@ -201,8 +202,8 @@ std::uint64_t WindowEngine::records_skipped() const {
   return state_->resumed ? 0 : state_->table.skipped();
 }
 std::vector<RemovedRange> WindowEngine::take_unverified_lost() {
-  // Return no possibly lost offsets while a window is being committed, because that window may hold some of
-  // them.
+  // While a commit to the lake is in progress, hand out no offsets to be checked for loss. That commit may
+  // contain some of them, and a search of the lake would not find those yet.
   return state_->phase == EngineState::filling ? state_->table.take_unverified_lost()
                                                : std::vector<RemovedRange>();
 }
@@ -227,8 +228,8 @@ void WindowEngine::add_lost(OffsetRanges lost) {
   state_->table.keep_lost(std::move(lost));
 }
 std::uint64_t WindowEngine::uncommitted_lost() const {
-  // Count nothing as lost while finishing a window of an earlier run: the objects that it uploaded may hold
-  // records that the log no longer has.
+  // Report no lost records while finishing a commit that was interrupted before the sink restarted: the
+  // objects already uploaded for it may hold records that the log no longer has.
   return state_->redo ? 0 : count_of(state_->table.verified_lost()) + count_of(state_->closing_lost);
 }
 OffsetRanges WindowEngine::uncommitted_lost_ranges() const {

@@ -68,7 +68,8 @@ class SealedIndex {
   }
 
  private:
-  // Gives access to the index's bytes, and holds a MappedReadGuard meanwhile if they are memory-mapped.
+  // Gives access to the index's bytes, on the heap or memory-mapped. A mapping is registered with the SIGBUS
+  // handler meanwhile, so that a failed read is reported with the file's name.
   struct View {
     explicit View(const SealedIndex& index) : bytes(index.buffer_) {
       if (!index.mapping_) return;

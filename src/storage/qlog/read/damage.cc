@@ -56,8 +56,8 @@ void DamageReports::record(const FileKey& file, std::uint64_t position, std::str
 
 void DamageReports::gap(LogId log, Pid pid, std::uint64_t from_offset, std::uint64_t next_offset) {
   const std::uint64_t times = ++gaps_;
-  // Skip the warning if it would exceed the rate limit, which is kept per file. Missing offsets belong to no
-  // file, so they use the unused file id 0.
+  // Warnings are rate-limited per log file. A gap in the offsets belongs to no file, so it counts against the
+  // unused file id 0.
   if (!should_log({log, 0})) return;
   log_.warn(
       "gap_skipped",

@@ -91,9 +91,9 @@ bool LivenessScan::expired(const IndexRecord& record,
 double LivenessScan::sample_dead_pct(ReclamationHost& host, ReclaimBudget& budget) const {
   const std::size_t left = index_->count() - dead_prefix_;
   const std::size_t count = std::min(kSampleRecords, left);
-  // If this reclaim pass has too few lookups left for a full sample, report the file as 100% dead, which
-  // starts a complete scan. A smaller sample could miss the dead records in every pass, whereas a scan can be
-  // resumed in the next one.
+  // If the budget of partition lookups is too low for a full sample, report the file as 100% dead, which
+  // makes the caller start an exact scan. That scan can be resumed with the next budget, whereas a smaller
+  // sample could miss the dead records every time.
   if (count == 0 || count > budget.lookups_left) return 100;
 
   std::vector<IndexRecord> sample;
@@ -297,8 +297,8 @@ ReclaimReport FileReclaimer::pass() {
   return report_;
 }
 
-// Prepares the unlink of files without live records, once the durable checkpoint no longer lists them: takes
-// them out of the manifest (the files that recovery expects to find) and hides them from readers.
+// Prepares to unlink the log files that have no live records and that the durable checkpoint no longer lists.
+// Removes them from the list of files that recovery expects, and hides them from readers.
 void FileReclaimer::hide_obsolete() {
   const std::uint64_t durable = host_.checkpoints_durable();
   std::unordered_map<LogId, std::vector<std::uint32_t>> due;
@@ -388,9 +388,9 @@ void FileReclaimer::finish_copy() {
   copy_.reset();
 }
 
-// Asks which records have expired since the last call, so that the files that may hold them are scanned
-// again. Must not be called during a scan, which might already have counted such a record as live, and would
-// then wrongly mark its file as having nothing to free.
+// Finds out which records have expired since the last call, and marks the log files that may hold them to be
+// scanned again. Must not be called while a file is being scanned: that scan may have counted such a record
+// as live, and would then mark the file as having nothing to free.
 void FileReclaimer::apply_releases() {
   INVARIANT(!scan_, "releases are taken during the scan of file {}", scan_->file().id);
   const auto releases = host_.take_releases();
@@ -400,8 +400,8 @@ void FileReclaimer::apply_releases() {
   }
   if (releases->empty()) return;
 
-  // The timestamp of the newest record reported dead, for each log with a file that is being skipped because
-  // it had nothing to free.
+  // For each log, the timestamp of its newest record that has just expired. Only logs with a file that is
+  // skipped for having nothing to free are tracked, to decide whether to scan that file again.
   std::unordered_map<LogId, std::int64_t> newest_us;
   for (const auto& [key, state] : file_states_)
     if (state.live_from_us) newest_us.emplace(key.log, INT64_MIN);
@@ -416,8 +416,8 @@ void FileReclaimer::apply_releases() {
 // Returns an upper bound on the timestamps of the records that `release` reports as dead.
 std::int64_t FileReclaimer::newest_released_us(const ReclamationHost::Release& release) {
   if (release.end == ReclamationHost::Release::kWholeLog) return INT64_MAX;
-  // Once half of the time for this round of reclamation is used, save the rest for scanning files: skip the
-  // index lookup and return the highest timestamp, which means that any record of the log may have expired.
+  // If half of this reclamation round's time is gone, save the rest for scanning files. Skip the lookup of
+  // the exact timestamp and return the maximum, which is always a valid upper bound.
   if (now() >= budget_.deadline_us - kPassUs / 2) return INT64_MAX;
   const auto last = logs_.locate(release.log, release.pid, release.end - 1, 1);
   return last && !last->empty() ? last->front().created_at : INT64_MAX;
@@ -610,14 +610,15 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
                                              .live_from_us = std::nullopt,
                                              .purged = true};
 
-  // The copy must not replace the old file before the next checkpoint, because the last one may still need
-  // the omitted messages. Marking the log as changed causes a checkpoint even on an idle node.
+  // The rewritten file may replace the old one only after a new checkpoint, because recovery from the current
+  // checkpoint may need the messages that were left out. Marking the log as changed causes a checkpoint even
+  // on an idle node.
   logs_.mark_changed(log.id());
   copy_.emplace(
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
 
-  // If the rewritten copy omits messages, it has to wait for a new checkpoint. If it omits only entry records
-  // and padding, no checkpoint needs those, so it replaces the old file at once.
+  // If the rewritten file leaves out messages, it must wait for a new checkpoint. If it leaves out only
+  // records without messages, which no checkpoint needs, it replaces the old file at once.
   if (scan.any_dead()) return;
   copy_->checkpoints_begun = 0;
   finish_copy();

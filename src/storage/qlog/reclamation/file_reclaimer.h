@@ -94,8 +94,8 @@ class LivenessScan {
   // Returns whether the record has expired: its partition is gone, or retention has passed its last offset.
   // Such a record is dead unless a lease or a dead letter still refers to it.
   bool expired(const IndexRecord& record, const std::optional<ReclamationHost::Partition>& partition) const;
-  // Returns the expired records of `run` (one partition's records) that a lease or a dead letter still refers
-  // to, each as a Run of one record.
+  // Returns those of one partition's expired records that must be kept, because a lease or a dead letter
+  // still refers to them. Each result is a range of one position in the file's index.
   std::vector<Run> pinned(ReclamationHost& host, const Run& run) const;
   void classify(ReclamationHost& host, Run run, const std::optional<ReclamationHost::Partition>& partition);
 
@@ -104,11 +104,12 @@ class LivenessScan {
   // The index of the scanned file, shared with the index cache.
   const std::shared_ptr<const SealedIndex> index_;
   std::size_t dead_prefix_;
-  std::size_t at_;  // the next index record to examine
+  std::size_t at_;  // the position in the log file's index at which the scan continues
   bool any_dead_;
   bool any_pinned_ = false;
   std::int64_t oldest_live_us_ = INT64_MAX;
-  std::vector<Run> alive_;  // the live records found so far: index positions [dead_to, to) of each element
+  // The live records found so far. Each element stands for the positions [dead_to, to) of the file's index.
+  std::vector<Run> alive_;
 };
 
 // A copy of the live records of a sealed file, which has not yet replaced that file.
@@ -124,9 +125,9 @@ struct Rewrite {
 Result<Rewrite> copy_live(SharedState& shared, LogId log, const SealedFile& file,
                           const std::vector<IndexRecord>& live, const std::function<bool()>& should_continue);
 
-// Redirects new reads from a log file to its rewritten copy. The copy is held open until rename_copy(),
-// because its final path still refers to the old file; readers that have the old file open keep using it.
-// Returns false, having done nothing, if the log lock is busy.
+// Redirects new reads of a log file to its rewritten copy; reads in progress keep the old file. The copy
+// stays open until rename_copy(), because opening the file's path would still give the old file. Returns
+// false, having done nothing, if the log's lock is busy.
 bool publish_copy(SharedState& shared, Log& log, const Rewrite& rewrite);
 
 // Durably replaces a log file's index, and then the file, with their rewritten copies. Call after
@@ -157,23 +158,23 @@ class FileReclaimer {
   struct ObsoleteFile {
     LogId log;
     SealedFile file;
-    // The number of checkpoints begun when the file was found dead. It is unlinked once a later one is
-    // durable.
+    // How many checkpoints had been started when the file was found to have no live records. The file is
+    // unlinked only once a checkpoint that started later is durable.
     std::uint64_t checkpoints_begun = 0;
     bool hidden = false;  // readers no longer see the file, so it can be unlinked
   };
   struct Copy {
     Rewrite rewrite;
-    // The number of checkpoints begun when the copy was made. It replaces the old file once a later one is
-    // durable.
+    // How many checkpoints had been started when the file was rewritten. The copy replaces the old file only
+    // once a checkpoint that started later is durable.
     std::uint64_t checkpoints_begun = 0;
     bool published = false;
   };
   struct FileState {
     std::size_t dead_prefix = 0;
     std::int64_t recheck_at_us = 0;  // earliest time to examine the file again, on the monotonic clock
-    // The timestamp of the file's oldest live record, if the last scan found nothing to free. The file is
-    // skipped until a record of its log that is at least this new is reported dead.
+    // Set if the last scan found nothing to free in the file: the timestamp of its oldest live record. The
+    // file is skipped until a record of the same log with this or a later timestamp expires.
     std::optional<std::int64_t> live_from_us;
     bool purged = false;  // the current purge has found no erased data in the file, or has rewritten it
   };
@@ -215,13 +216,15 @@ class FileReclaimer {
   std::vector<ObsoleteFile> obsolete_;
   std::optional<Copy> copy_;
   std::optional<LivenessScan> scan_;  // a file's scan that ran out of time or lookups, to be resumed
-  // Files evicted from the caches in the previous pass, to be evicted once more.
+  // Removed or replaced log files to evict from the caches a second time, in case a concurrent reader has put
+  // them back.
   std::vector<FileKey> dropped_;
   std::unordered_map<FileKey, FileState, FileKeyHash> file_states_;
   std::int64_t rewrite_not_before_us_ = 0;
 
   struct Purge {
-    EntryIndex index;  // the purge removes the entries up to this index from the files
+    // No entry up to this log index may remain in the files, because it may contain erased data.
+    EntryIndex index;
     // For each log, the newest file that had records when the purge of erased data began. Empty if there is
     // no purge.
     std::map<LogId, std::uint32_t> last_files;

@@ -13,9 +13,9 @@ Status link_required(disk::Disk& disk, const std::string& from, const std::strin
   return linked;
 }
 
-// Hard-links the files of one log that the checkpoint needs, which are `listed`. Newer files hold only later
-// entries and are left out. An older, unlisted file was due for deletion, but is linked if it still exists,
-// because reclamation checks it again after a boot and may find live records.
+// Hard-links one log's files from `from` into `to`: those in `listed`, which the checkpoint needs, and any
+// older ones that still exist. These were due for deletion, but are checked again after a boot and may turn
+// out to have live records. Newer files hold only entries after the checkpoint, and are left out.
 Status link_log_files(disk::Disk& disk, const std::string& from, const std::string& to, LogId log,
                       const std::vector<std::uint32_t>& listed) {
   if (auto made = disk.make_dirs(detail::log_directory(to, log)); !made) return made;
@@ -40,8 +40,9 @@ Status link_logs(disk::Disk& disk, const std::string& from, const std::string& t
   if (auto made = disk.make_dirs(to); !made) return made;
   for (const char* name : {"/LANES", "/SHARDS"})
     if (auto linked = link_required(disk, from + name, to + name); !linked) return linked;
-  // Always create the file REMOVED, which forbids a boot without a checkpoint. Logs that are about to be
-  // removed are not linked, so the linked logs may lack entries even if the source has no such file yet.
+  // Always create the marker file REMOVED, which says that entries are missing from the logs, so that a boot
+  // needs a checkpoint. Even if the source has no such marker yet, its logs that are about to be removed are
+  // left out of the copy.
   if (const auto marker = disk.open(detail::removal_marker_path(to), disk::Open::create); !marker)
     return marker.error();
   for (const auto& [log, listed] : durable.files) {

@@ -19,9 +19,9 @@ Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& 
   return cut_file(**file, found, role, end, truncate_from);
 }
 
-// Truncates a log's sealed files from the oldest to the newest. The first entry index in a file's header
-// bounds the entries of the file before it, so it may be lowered only once that earlier file is durably
-// truncated.
+// Truncates a log's sealed files, oldest first. The order matters for a crash: a file's header gives its
+// first entry index, which is also taken as the upper bound of the previous file's entries. It may therefore
+// be lowered only once the previous file is durably truncated.
 Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& image,
                         std::uint64_t truncate_from) {
   for (std::size_t i = 0; i + 1 < image.files.size(); ++i) {
@@ -180,9 +180,9 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
   if (found.bytes != end) {
     if (auto done = file.truncate(end); !done) return done;
   }
-  // Sync even if nothing was truncated: the records that recovery found may exist only in the page cache.
-  // This must precede the header update below, because a torn header is accepted only if the file is durably
-  // empty.
+  // Sync even if nothing was truncated: the records that recovery found may exist only in the page cache. Do
+  // it before rewriting the header, because after a crash recovery accepts a half-written header only in a
+  // file that has no records.
   if (auto done = file.sync(); !done) return done;
 
   const auto before = read_file_header(file);
@@ -192,8 +192,8 @@ Status cut_file(disk::File& file, const FoundFile& found, FileRole role, std::ui
   if (header.first_seq == found.first_seq && header.first_seq <= truncate_from && header.sealed_bytes == seal)
     return {};
 
-  // The indexes of truncated entries are used again, so the first entry index in the header must not exceed
-  // that of the next entry.
+  // The header gives the index of the file's first entry. New entries will reuse the indexes from
+  // `truncate_from` on, so it must not be higher than that.
   header.first_seq = std::min(found.first_seq, truncate_from);
   header.sealed_bytes = seal;
   if (auto done = file.pwrite(0, encode_file_header(header)); !done) return done;

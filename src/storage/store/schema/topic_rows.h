@@ -91,8 +91,8 @@ struct SequenceKey {
   std::int64_t producer_id = 0;
   std::string topic;
   std::int64_t partition = 0;
-  // Identifies the client's credentials, so that a client that uses another's producer id changes only its
-  // own row. See machine/model/producer_id.h.
+  // Identifies the client's credentials. It is part of the key so that a client that uses another's Kafka
+  // producer id cannot change that producer's sequence numbers. See machine/model/producer_id.h.
   std::string sender = {};
 };
 BOOST_DESCRIBE_STRUCT(SequenceKey, (), (tenant, producer_id, topic, partition, sender))

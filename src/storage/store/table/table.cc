@@ -150,8 +150,8 @@ void BlockIndex::erase(Location location) {
     return;
   }
 
-  // The first block of this array of blocks was erased, which changes the array's lowest key. So the
-  // abbreviated search keys must be rebuilt, both in the array and in the top level.
+  // Erasing the first block of this array has changed the array's lowest key. The key fragments that speed up
+  // searches depend on it, so rebuild them, both for this array and for the list of all arrays.
   rebuild(run);
   rebuild_top();
 }
@@ -217,8 +217,8 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
   dirty_value_bytes_ += value.size();
 }
 
-// For inserts in key order, splits a full block at the insertion point instead of the middle, so that blocks
-// stay full.
+// Returns a block with room for the new row, splitting or adding blocks as needed. For inserts in key order,
+// it splits at the insertion point instead of the middle, so that blocks stay full.
 Table::Location Table::find_space(Location at, BytesView key, BytesView value) {
   for (;;) {
     const Block& block = blocks_.block(at);
@@ -364,8 +364,8 @@ std::optional<Table::RowRef> Table::take_changed(BytesView key) {
 
   Block& block = blocks_.block(blocks_.find(key));
   const auto position = block.find(key);
-  // Report the row as deleted unless it is marked as changed before the checkpoint began. A row without that
-  // mark was erased before the checkpoint began, and inserted again only afterwards.
+  // The checkpoint needs the row as it was when the checkpoint began. If the row is missing, or is not marked
+  // as changed before that moment, it was deleted then, and any present row was inserted afterwards.
   if (!position.exact || block.mark_at(position.index) == Mark::clean ||
       block.mark_at(position.index) == generation_)
     return std::nullopt;

@@ -43,8 +43,8 @@ bool PeerLinks::send(NodeId to, PeerMessage::Body body, std::uint64_t to_directo
 }
 
 Status PeerLinks::accept(NodeId from, PeerMessage& message) const {
-  // A node from before release 0.1 is refused: a cluster founded with it would get a data version that this
-  // build cannot read.
+  // Refuse a peer that is older than release 0.1. A new cluster stores data in a version that all its members
+  // support, which would then be too old for this build to read.
   if (message.data_version_max < machine::kDataVersionMin)
     return Error{
         Errc::invalid,

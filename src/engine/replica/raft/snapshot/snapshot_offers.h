@@ -51,9 +51,11 @@ class SnapshotOffers {
     std::int64_t retry_us = 0;
     int failures = 0;
     bool preparing = false;
-    // True if every voter was below its disk limit when the creation of the snapshot began.
+    // True if no voter was short of disk space when the snapshot was begun. A learner's snapshot is then
+    // dropped if a voter runs short later.
     bool begun_with_space = false;
-    // The id of the member's data directory when the creation of its snapshot began; 0 = not begun.
+    // The id of the member's data directory when the snapshot was begun; 0 = not begun. If the member rejoins
+    // with another directory, the snapshot is dropped.
     std::uint64_t directory_id = 0;
     std::optional<SnapshotOffer> offer;
   };
