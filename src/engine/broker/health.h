@@ -34,9 +34,11 @@ struct Health {
   std::uint64_t term = 0, applied = 0, commit = 0;
   std::optional<replica::ClusterStatus> cluster;  // set on a cluster node
   std::int64_t apply_lag_us = 0;  // while this node is behind the leader, the age of its last applied entry
-  std::int64_t data_through_us = 0;  // on a cluster node, the log time of its last applied entry
+  // On a cluster node, the timestamp of the last log entry that it has applied.
+  std::int64_t data_through_us = 0;
   struct Claims {
-    // Leases whose first message's append row had been evicted from memory, and was read from disk.
+    // How many leases needed a disk read, because the metadata of their first message had been evicted from
+    // memory.
     std::uint64_t cold = 0;
     std::uint64_t from_memory = 0, from_log = 0;
   };

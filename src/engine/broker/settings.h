@@ -42,7 +42,9 @@ struct RetentionSettings {
   std::int64_t txn_window_min_us = 900'000'000;
   // An empty partition is deleted after this long without a write; 0 = never.
   std::int64_t cleanup_us = 30LL * 86'400 * 1'000'000;
-  bool rows_window = true;  // evict append rows from RAM when their dedup window ends
+  // Whether the metadata of a pushed batch is evicted from memory once its deduplication period has ended. If
+  // not, it stays as long as the messages.
+  bool rows_window = true;
 };
 
 struct CleanerSettings {
@@ -77,8 +79,9 @@ struct MemorySettings {
   std::uint64_t tenant_bytes_max = 0;
   // The memory for the state of all tenants' consumers; see HeldMemory.
   std::uint64_t consumer_bytes_max = 512ULL << 20;
-  // Returns another voter of the Raft group that is at its memory limit, or 0. Set only if groups are placed
-  // on subsets of the nodes. Thread-safe.
+  // Returns another voter of the Raft group that is at its memory limit, or 0. The leader then refuses writes
+  // that need more memory, because a follower cannot. Set only if each group runs on a subset of the nodes.
+  // Thread-safe.
   std::function<NodeId()> short_voter{};
 };
 
@@ -108,8 +111,8 @@ struct Settings {
   std::uint64_t batch_bytes_max = 4ULL << 20;
   std::size_t groups_per_queue_max = 1'000;
   std::size_t pipeline = 8;  // the most log entries that are proposed and not yet applied
-  // On a single node, queued commands of fewer bytes than this in total are not planned until all earlier
-  // entries are applied.
+  // On a single node, queued commands wait until all earlier log entries are applied, and so form a larger
+  // entry, unless they already total this many bytes or fill a batch.
   std::uint64_t pipelined_bytes_min = 256 << 10;
   std::size_t command_queue_depth = 16384;
   std::uint64_t entry_bytes_max = 96ULL << 20;

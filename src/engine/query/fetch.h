@@ -73,7 +73,8 @@ struct FetchLimits {
 struct OffsetEntry {
   std::string queue, partition;
   std::int64_t since_us = 0;
-  bool start_only = false;  // only the partition's first offset (`log_start`) is needed; `since_us` must be 0
+  // If set, the caller needs only the partition's first offset, not a search by time; `since_us` must be 0.
+  bool start_only = false;
 };
 struct OffsetEntryResponse {
   std::string error;  // empty, or UNKNOWN_TOPIC_OR_PARTITION if the queue does not exist

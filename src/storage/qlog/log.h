@@ -316,7 +316,8 @@ class Log {
   std::uint64_t written_bytes_ GUARDED_BY(log_lock_) = 0;  // size of the last write, until readers can see it
   // Id of the next file, if it was created early.
   std::optional<std::uint32_t> next_id_ GUARDED_BY(log_lock_);
-  // The id of the active file, once the manifest or a checkpoint is known to list it.
+  // The id of the active file, once a checkpoint or the manifest of newer files is known to list it, so that
+  // recovery would notice its loss.
   std::uint32_t tracked_id_ GUARDED_BY(log_lock_) = 0;
   bool removed_ GUARDED_BY(log_lock_) = false;
 

@@ -72,9 +72,10 @@ class Store final : public TypedTables, public SharedStore {
   // detect that they have applied an entry differently.
   std::uint64_t take_write_sum();
 
-  // Bulk-loads a checkpoint row into an initially empty store without marking it as changed. Tables must come
-  // in the order of Keyspace, and keys must be 1 to kKeyBytesMax bytes and ascend. `checksum` is not
-  // verified. Errors: corrupt (a partition, cursor, append or counter does not decode).
+  // Adds a row from the checkpoint at startup, without marking it as changed. The store starts empty, and
+  // rows must arrive by table, in the order of Keyspace, and then by ascending key. A key has 1 to
+  // kKeyBytesMax bytes. `checksum` is not verified. Errors: corrupt (a partition, cursor, append or counter
+  // does not decode).
   Status load(Keyspace keyspace, BytesView key, BytesView value, std::uint64_t checksum);
   // Builds the derived indexes and sums each tenant's memory use. Call it once, after the last load().
   void end_load();

@@ -51,8 +51,8 @@ Status CommandIntake::on_command(NodeId from, const ForwardedCommand& message) {
   if (!accept(message)) return {};
   auto command = machine::decode_command(message.command);
   if (!command) {
-    // Respond with an error that is final. Without a response, the node that forwarded the command would send
-    // it again until its deadline.
+    // Answer a command that cannot be decoded with an error that is not retried. Without a response, the node
+    // that forwarded the command would send it again until its deadline.
     respond(
         from, message.origin,
         RequestError{ErrorCode::internal, "the leader cannot decode the command: " + command.error().what});

@@ -16,7 +16,7 @@ namespace queen::broker {
 // Serves one request. It reads the store, so the caller must not hold the store lock.
 class PayloadEncryptor {
  public:
-  // The arguments must outlive the encryptor. `cipher` is null on a node without a key.
+  // The arguments must outlive the encryptor. `cipher` is null if this node has no encryption key.
   PayloadEncryptor(const crypto::PayloadCipher* cipher, const query::StateReads& state,
                    std::string_view tenant)
       : keys_(cipher, state), state_(state), tenant_(tenant) {}
@@ -87,8 +87,8 @@ struct BatchToStore {
 // and the result borrows nothing from it.
 machine::PushCommand encode_stored_batch(const BatchToStore& given, const EncodeOptions& options);
 
-// Moves the hashes and stored payloads of `batches` into a buffer of their own. A log entry keeps these
-// bytes, and would otherwise keep the whole buffer of the push alive.
+// Moves the transaction id hashes and payloads of `batches` into a new buffer that holds nothing else. The
+// log entry refers to these bytes, and would otherwise keep the whole buffer of the push in memory.
 void repack_for_entry(std::span<machine::PushBatch> batches);
 
 }  // namespace queen::broker

@@ -55,7 +55,8 @@ enum class HeldNeed : bool { optional, required };
 // time.
 class HeldCharge {
  public:
-  // The account and its HeldMemory must outlive the charge.
+  // Starts a charge of 0 bytes to a tenant's memory account. The account and the HeldMemory that issued it
+  // must outlive the charge.
   explicit HeldCharge(HeldAccount& account) : account_(account) {}
   HeldCharge(HeldCharge&& other) noexcept
       : account_(other.account_), bytes_(std::exchange(other.bytes_, 0)) {}

@@ -15,8 +15,8 @@
 namespace queen::machine::detail {
 namespace {
 
-// The queue, and the partition if any, that a pause, unblock or purge names. `queue` is valid until a
-// QueueUpsert is emitted.
+// The target of a pause, unblock or purge command: a queue, and optionally one of its partitions. The pointer
+// `queue` is valid until the queue's row is rewritten (QueueUpsert).
 struct Controlled {
   const store::Queue* queue = nullptr;
   std::optional<Pid> pid = {};
@@ -49,7 +49,8 @@ void set_pause(std::vector<Pause>& list, Key Pause::* key, const Pause& pause, b
   if (!paused && listed) list.erase(at);
 }
 
-// Plans one UnblockCommand.
+// Works out the state changes for an operator's command to unblock a consumer group in one partition, by
+// ending its lease or by skipping or dead-lettering its next message.
 struct Unblocker {
   Cycle& cycle;
   const Command& command;
@@ -124,8 +125,8 @@ struct Unblocker {
     return start_afresh();
   }
 
-  // Gives a group that has no cursor in the partition the one that its first pop would create. Returns false
-  // if that needs a read from disk.
+  // Creates the consumer group's missing cursor in the partition, at the offset where its first pop would
+  // start. Returns false, and requests a disk read in `out`, if that offset cannot be found in memory.
   bool start_cursor() {
     ColdRead cold_read;
     const auto first = first_retained_since(cycle.view, body.cold, {out.pid, queue.hash, partition},
@@ -153,7 +154,8 @@ struct Unblocker {
                           fmt::format("consumer group {} has no unacknowledged message in partition {}",
                                       body.group, body.partition)};
 
-    // A conflating group gets only the newest message, which changes with every push.
+    // With the option `conflation`, a group is delivered only the partition's newest message. That changes
+    // with every push, so the command may name any unacknowledged offset.
     const bool conflates = group.row && group.row->conflation && !redriven && !held;
     const std::int64_t last = conflates ? partition.last_offset : first;
     out.offset = std::clamp(body.offset.value_or(cursor->batch_end.value_or(last)), first, last);
@@ -219,8 +221,8 @@ bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
 }
 
 void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
-  // Purging a partition costs its own row plus one update for each consumer group, in the group's set of
-  // partitions with messages to deliver.
+  // The work of one step of the purge is limited. Each partition counts as one update of its own row, plus
+  // one for each consumer group, whose set of partitions with messages to deliver must be updated too.
   const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
   const std::size_t effects_before = cycle.entry.effects.size();
 
@@ -237,8 +239,9 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
   });
 }
 
-// One step of deleting a partition. Its dead letters go first, in as many steps as they need. The last step
-// marks the partition as deleted, and leaves its other rows to GarbageCommand.
+// Does a bounded part of the work of deleting a partition, and sets `out.done` if that was the last. The dead
+// letters are deleted first. Then the partition is marked as deleted; garbage collection removes its other
+// rows later.
 void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();

@@ -23,10 +23,10 @@ Bytes encode_membership_entry(BytesView membership, std::uint32_t data_version);
 // Takes constant time for an entry with commands.
 std::optional<Bytes> membership_in(BytesView entry);
 
-// Returns an encoded marker to apply in place of the log entry `skipped`. The marker advances the clock and
-// the id allocators as `skipped` would have, and uses up one more KV version. If one node has applied
-// `skipped` and another its marker, their allocators therefore differ, and one of them stops at the next
-// entry with commands instead of diverging silently.
+// Returns an encoded marker to apply in place of a log entry that an operator has chosen to skip. The marker
+// advances the clock and the id counters as `skipped` would have, but the counter of KV versions by one more.
+// So if one node applies the entry and another the marker, their counters differ, and one of them stops at
+// the next entry with commands instead of diverging silently.
 Bytes encode_skip_marker(const Entry& skipped);
 bool is_skip_marker(const Entry& entry);
 

@@ -9,11 +9,11 @@ namespace queen::machine {
 // data from its files up to that entry.
 inline constexpr std::string_view kErasedThroughFlag = "erased_through";
 
-// The key of a KV row that a tenant's S3 sink rewrites whenever it has reapplied the erasures recorded in its
-// bucket, which a state restored from a backup may lack.
+// A state restored from a backup may contain data that was erased after the backup. A tenant's S3 sink
+// therefore repeats the erasures recorded in its bucket, and then rewrites the KV row with this key.
 inline constexpr std::string_view kErasureSyncKey = "erasures";
 // Names the replicated value (an i64) with the time of the last restore from a backup. Release 0.2 set it
-// only if the backup had a KV row under kErasureSyncKey.
+// only if the backup had the KV row in which a sink reports that it has repeated erasures (kErasureSyncKey).
 inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 
 // Records which messages of a partition the broker has made (derived) from stored data: a timer, a dead
@@ -21,13 +21,14 @@ inline constexpr std::string_view kRestoredAtFlag = "restored_at";
 // was erased later. So until the sink has reapplied such erasures, the planner notes in a KV row the messages
 // that it derives from data older than the node's start. All times are log times in µs.
 struct DerivedMessages {
-  // Some of the partition's messages with a timestamp in (`after`, `through`] were made from stored data,
-  // such as timers or dead letters, that dates from between `oldest` and `newest`.
+  // A time span (`after`, `through`] in which the broker itself added messages to the partition, from stored
+  // timers, dead letters or open transactions. That source data dates from between `oldest` and `newest`.
   struct Run {
     std::int64_t after = 0, oldest = 0, newest = 0, through = 0;
   };
   static constexpr std::size_t kRunsMax = 8;
-  std::vector<Run> runs;  // the spans of time that have derived messages, oldest first
+  // The time spans in which the broker added messages from data that it had stored, oldest first.
+  std::vector<Run> runs;
 };
 BOOST_DESCRIBE_STRUCT(DerivedMessages::Run, (), (after, oldest, newest, through))
 BOOST_DESCRIBE_STRUCT(DerivedMessages, (), (runs))

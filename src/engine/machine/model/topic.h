@@ -60,9 +60,9 @@ inline bool asks_for_compaction(const store::TopicRow& topic) {
   return topic.config(kCleanupConfig).value_or("delete") != "delete";
 }
 
-// Returns an operation, such as encryption or recompression, that the topic's configuration requires and that
-// is impossible on records stored in `form` (as a Kafka batch, or compacted). Records may be stored in that
-// form only if the result is nullopt.
+// Checks whether a topic's records may be stored in `form` (as unchanged Kafka batches, or compacted).
+// Returns nullopt if so, and otherwise an operation, such as encryption or recompression, that the topic's
+// configuration requires and that `form` rules out.
 std::optional<RecordUse> unmet_use(RecordForm form, const store::TopicRow& topic,
                                    const store::QueueRow& queue);
 // Returns whether the topic asks for compaction and the rest of its configuration allows it. Both are checked

@@ -66,13 +66,14 @@ store::Producer new_producer(Cycle& cycle) {
 
 bool may_have_lost_batches(const Cycle& cycle, std::int64_t producer_id, std::int64_t written_at) {
   const std::int64_t restored_at = number_flag(cycle.view, kRestoredAtFlag);
-  // A restore cannot have lost the producer's latest batches if it has written to the partition since then.
-  // Before kKafkaStorageVersion the time of that write is not recorded, so assume that nothing was lost.
+  // A restore from a backup cannot have lost the producer's latest batches if the producer has written to the
+  // partition since. Data formats older than kKafkaStorageVersion do not record the time of that write, so
+  // there assume that nothing was lost.
   if (written_at >= restored_at || data_version(cycle.view) < kKafkaStorageVersion) return false;
 
-  // The original broker, from which the backup was taken, may go on issuing producer ids until it is stopped.
-  // So a producer is known to have begun on the restored broker, and to have lost nothing, only if its id is
-  // at least the first that the restored broker issued.
+  // A producer that began after the restore from a backup has lost nothing. Producer ids follow the clock,
+  // but an id later than the restore does not prove that: the original broker may have gone on issuing ids
+  // until it was stopped. So the id must also be at least the first that the restored broker issued.
   if (number_flag(cycle.view, kLastProducerIdFlag) < restored_at) return true;
   const std::int64_t first_own_id = std::max(restored_at, number_flag(cycle.view, kFirstRestoredIdFlag));
   return ProducerId{producer_id}.issued_from_us(cycle.now) < first_own_id;
@@ -175,9 +176,9 @@ KafkaOutcome Transactor::stage(const std::string& group, std::span<store::Staged
   cycle_.reject(cycle_.budget->check_node(static_cast<std::int64_t>(totals.bytes)));
   if (rows.empty()) return {};
 
-  // If the transaction began before a restore, an erasure that is repeated afterwards would take all of its
-  // records for old data and remove them. Noting that it has newer records too makes the erasure leave the
-  // transaction alone, and report in its receipt that erased data may remain.
+  // After a restore from a backup, erasures of user data are repeated, and would remove a transaction that
+  // began before the restore as if all its records were old. So note that it has new records too. The erasure
+  // then leaves the transaction alone, and reports that erased data may remain.
   for (const store::StagedRow& row : rows)
     for (const store::StagedAppend& append : row.appends)
       note_derived(
@@ -231,7 +232,9 @@ ProducerOutcome Transactor::commit(const Command& command, const store::Producer
   return out;
 }
 
-// A timeout raises the epoch, so that the client cannot commit the rest of the transaction as a new one.
+// Aborts an open transaction that has timed out, and raises the producer's epoch so that the client cannot
+// commit the rest of it as a new one. If none is open, forgets the transactional id. Returns the number of
+// rows affected.
 std::uint64_t Transactor::expire() {
   const std::uint64_t rows = 1 + row_.value().staged.rows;
   if (row_->state != TransactorState::open) {

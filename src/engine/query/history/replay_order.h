@@ -38,16 +38,17 @@ class ReplayOrder {
   ReplayOrder(const store::SharedStore& store, const History& history, const Bounds& bounds)
       : store_(store), history_(history), bounds_(bounds) {}
 
-  // Returns reads that follow the order of the lake's files, to replace the reads that a pop has asked for
-  // (`asked.cold_reads`). An empty result means that the pop's own reads should be made. `first` is the
-  // partition of the pop's first read.
+  // Chooses which partitions a pop reads from the lake, so that the consumer group follows the order of the
+  // lake's files. The result replaces the reads that the pop asked for (`asked.cold_reads`), unless it is
+  // empty. `first` is the partition of the first read that it asked for.
   Task<std::vector<machine::ColdRead>> choose(const std::string& group, const machine::PopOutcome& asked,
                                               const PartitionHistory& first);
-  // If `partition.range` starts in the row groups that are loaded for the group's replay, shortens the range
-  // to end with them and sets LakeRange::located, so that the read needs only cached row groups.
+  // If `partition.range` starts in the Parquet row groups that were last loaded for the consumer group,
+  // shortens it to end with them, so that the read is served from the cache. Also sets LakeRange::located,
+  // which saves a lookup in the lake's index.
   void narrow(const std::string& group, PartitionHistory& partition);
-  // Stops choosing the partition for the group's replay until further row groups are loaded. Call it after a
-  // read of the partition from the lake has failed.
+  // Stops offering the partition to the consumer group's pops until more Parquet row groups are loaded. Call
+  // it after a read of the partition from the lake has failed.
   void leave_out(const std::string& group, const PartitionHistory& partition);
 
  private:
@@ -61,22 +62,23 @@ class ReplayOrder {
     // Where in the lake the next row groups are loaded from; empty if unknown.
     std::optional<LakePosition> position;
     std::map<Pid, Run> runs;
-    // The partitions whose loaded records may be unread, in the order in which pops get them.
+    // The partitions that may still have unread records in the loaded row groups, in the order in which they
+    // are offered to pops.
     std::deque<Pid> unread;
   };
 
   static std::string key_of(const std::string& group, const PartitionHistory& any);
-  // Returns the read of the lake that the group's next pop from the partition needs, or nullopt if the group
-  // has nothing left to read up to the last offset of `run`.
+  // Returns the read of the lake that the consumer group's next pop from the partition needs, or nullopt if
+  // the group has nothing left to read in `run`, the partition's offsets in the loaded row groups.
   std::optional<machine::ColdRead> lookup_for(const store::View& view, const store::Group& group, Pid pid,
                                               const Run& run) const;
   std::vector<machine::ColdRead> take_turns(Replay& replay, store::GroupId id,
                                             const machine::PopOutcome& asked);
   Task<std::optional<LakePosition>> position_of(machine::ColdRead lookup);
   Task<void> advance(Replay& replay, store::GroupId id, const PartitionHistory& any, machine::ColdRead start);
-  // Records in `replay` what the newly loaded row groups (`step`) contain. If in most of their partitions the
-  // consumer group still has earlier messages to read, returns the read of one such partition, from which the
-  // caller restarts the replay.
+  // Records in `replay` which offsets of each partition the newly loaded row groups (`step`) contain. If in
+  // most of those partitions the consumer group still has earlier messages to read, loading began too far
+  // into the lake: returns the read for one such partition, and the caller loads again from there.
   std::optional<machine::ColdRead> install(Replay& replay, store::GroupId id, const LakeStep& step)
       REQUIRES(mutex_);
 

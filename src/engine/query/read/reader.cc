@@ -129,7 +129,8 @@ Task<RequestResult<Reader::Position>> Reader::first_at_or_after(Pid pid, std::ui
     }
   }
 
-  // The lake's messages precede those of the log, so a match in the lake replaces the result.
+  // Search the lake for the timestamp too. Its messages are older than those in the log, so a match there
+  // replaces the one from the log.
   const auto history = history_of(pid);
   if (!history || from >= history->range.end || !history->may_have(time_us)) co_return out;
   const auto older = co_await from_lake(history_->find(*history, time_us), resume);
@@ -173,7 +174,7 @@ Task<RequestResult<Reader::Scanned>> Reader::scan(Pid pid, ScanRange range, cons
   if (!history || !history->may_have(0))
     co_return Scanned{.next = at ? std::min(range.end, at->log_start) : range.end};
 
-  // Every read of the lake looks up its files again, so small reads would be wasteful.
+  // Read at least this much from the lake at a time, because every read must first look up its files.
   constexpr std::uint64_t kLakeBytesMin = 1 << 20;
   history->range.bytes_max = std::max(range.bytes_max, kLakeBytesMin);
   const auto found = co_await from_lake(history_->read(history->only(range.from, range.end - 1)), resume);

@@ -68,8 +68,8 @@ std::uint64_t applied_term_at(const store::View& store, EntryIndex index);
 struct RecoveredRaft {
   SavedState state;
   RecoveredLog log;
-  // The saved copy of what recovery has truncated from the logs at this start, unless the node may also lack
-  // entries from an earlier loss. The caller of recover_raft() sets it.
+  // The saved copy of the entries that this startup has truncated from the logs. Set, by the caller of
+  // recover_raft(), only if they are all that the node can have lost: it had no earlier, unrepaired loss.
   std::optional<qlog::KeptCut> sole_cut = std::nullopt;
 };
 // Rebuilds the Raft state from `state`, the checkpoint in `store` and the log entries after it. With

@@ -28,8 +28,8 @@
 namespace queen::sink {
 namespace {
 
-// Adds to `keys` the key of the object that each partition in `offsets` gets if every partition has its own
-// object. A partition's ranges in `offsets` must be in the order of the log.
+// For the layout with one S3 object per partition, adds to `keys` the object key of each partition in
+// `offsets`. A key depends on the partition's first and last offset, so its ranges must be in log order.
 void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange> offsets,
                         const std::function<std::string(const PartitionRun*)>& key_of) {
   std::map<std::string_view, PartitionRun> runs;
@@ -39,8 +39,9 @@ void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange
   for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
 }
 
-// Returns the object keys that interrupted attempts to upload a window may have written: those for the
-// offsets that were announced before the first attempt, and those for the records which the log has now.
+// Returns the S3 keys that interrupted attempts at this upload may have written. A key can depend on the
+// object's offsets, so this covers both the offsets saved before the first attempt and those that the log has
+// now.
 std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec) {
   const auto key_of = [&](const PartitionRun* run) {
     return data_key(spec.path, spec.align, action.redo->bounds, lake::extension(spec.format.kind), run);
@@ -73,8 +74,8 @@ Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueCont
   co_return found;
 }
 
-// Adds the objects that are kept from an interrupted upload to the window's manifest, and leaves in
-// `manifest.lost` only the records that are in no object.
+// Adds to `manifest` the objects that an interrupted upload left in the bucket and that are kept. Afterwards
+// `manifest.lost` lists only offsets that are in no object.
 void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
                          const std::map<std::string, StoredObject>& kept) {
   OffsetRanges present;
@@ -93,15 +94,14 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   for (const OffsetRange& range : present) partitions.insert(range.partition);
   manifest.partitions = partitions.size();
 
-  // Once records have been removed or their partition deleted, the log no longer shows which of them belonged
-  // to this window. So any offset that was announced before the first upload and that no object has is added
-  // as lost.
+  // Records may have left the log since the first attempt at this upload, which saved the offsets that it
+  // meant to write. Report as lost any of those offsets that is in no object.
   append_ranges(manifest.lost, subtract(subtract(action.redo->details.offsets, present), manifest.lost));
 }
 
-// Removes deliberately erased offsets from `manifest.lost` when an interrupted upload is repeated, because
-// they are not lost. Returns how many of them were records of the first attempt, as opposed to offsets that
-// it had already found lost (`lost_before`).
+// When an interrupted upload is repeated, removes from `manifest.lost` the offsets that a user has had
+// erased, because they are not lost. Returns how many it removed, not counting those that the first attempt
+// had already found lost (`lost_before`).
 std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
                             const OffsetRanges& lost_before) {
   const std::uint64_t missing = count_of(subtract(manifest.lost, lost_before));
@@ -113,9 +113,9 @@ std::uint64_t forget_erased(const QueueContext& context, Manifest& manifest,
   return missing - count_of(subtract(manifest.lost, lost_before));
 }
 
-// Returns an object from an interrupted upload that lacks records which the log has for it (in `plan`), or
-// null if there is none. Once a window is closed, the log can lose its records but not gain any. So such an
-// object was written from a later state of the data directory.
+// Returns an object, left by an interrupted upload, that lacks some of the records now planned for it, or
+// null. Records can leave the log between attempts but never appear, so such an object was written by another
+// broker, or from a later state of the data directory.
 const StoredObject* find_shorter_object(const WindowPlan& plan,
                                         const std::map<std::string, StoredObject>& stored) {
   OffsetRanges present;
@@ -142,8 +142,8 @@ void set_columns_warning(QueueContext& context, std::string warning) {
   context.row.columns_warning = std::move(warning);
 }
 
-// Returns the user-defined columns for the next window: those that the user has stored in the KV store, if
-// they are a valid schema evolution of `current`. Otherwise returns `current`, and says why in the queue's
+// Returns the user-defined table columns for the next upload: those that the user has stored in the KV store,
+// if they are a valid schema evolution of `current`. Otherwise returns `current`, and says why in the queue's
 // status. Retries transient errors.
 Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
                                                           lake::Columns current) {
@@ -188,9 +188,9 @@ void CommitSequence::restored(const Restored& restored) {
   if (const auto& intent = restored.point.intent; intent && intent->bounds.k == pointer_.k + 1) {
     redo_lost_ = intent->details.offsets;
     redo_lost_.resize(intent->details.lost_ranges);
-    // The lost offsets of the window whose upload is being repeated are taken out of the stored list of
-    // unreported losses. commit() accounts for them, and they must not be deducted twice if they have been
-    // erased.
+    // `lost_.ranges` lists the lost offsets that no manifest reports yet. Take out those of the interrupted
+    // upload, because commit() accounts for them. If they have been erased, they would otherwise be deducted
+    // from the count twice.
     lost_.ranges = subtract(lost_.ranges, redo_lost_);
   }
 }
@@ -300,8 +300,8 @@ void CommitSequence::loss_count_stored(LossCount count) {
   SinkContext& sink = context_.sink;
   const std::uint64_t records = count.records - lost_.records;
   const std::string stored = encode(count);
-  // Parses the encoded count of lost records again, so that the copy in memory equals the KV row, which omits
-  // offset ranges that did not fit.
+  // The KV row that counts lost records omits offset ranges that do not fit. Parse the stored value back, so
+  // that the copy in memory omits them too.
   lost_ = parse_loss_count(stored).value_or(std::move(count));
   sink.board.add_loss_count(loss_total_key(sink.unit.sink, context_.queue), stored);
 
@@ -311,9 +311,10 @@ void CommitSequence::loss_count_stored(LossCount count) {
     context_.log.warn("loss_detected", {{"records", records}, {"suppressed", *suppressed}});
 }
 
-// After a restart, the first `lost_.uncommitted` lost records that the sink finds are taken to be counted
-// already. Those that have been erased since will not be found again, so this deducts them from that number;
-// otherwise as many new losses would go uncounted. They stay in the total.
+// Deducts erased records from `lost_.uncommitted`, the number of lost records that are counted but in no
+// manifest yet. After a restart the sink expects to find that many again, and does not count them twice.
+// Erased ones will not be found, so as many new losses would go uncounted. The total of lost records does not
+// change.
 void CommitSequence::forget_erased_losses(const WindowEngine& engine) {
   if (lost_.uncommitted == 0) lost_.ranges.clear();
   OffsetRanges erased = lost_.ranges;
@@ -339,17 +340,18 @@ Task<std::optional<RunStop>> CommitSequence::count_lost(const WindowEngine& engi
   co_return std::nullopt;
 }
 
-// Returns how many records the window of `manifest` has lost: those that it lists as lost, or, if more, the
-// shortfall against the window's first upload. The list can be incomplete, because with many partitions not
-// all offsets are stored before an upload.
+// Returns how many records the upload of `manifest` has lost: those that it lists as lost or, if more, how
+// many fewer it has than the first attempt at the upload. The list can be incomplete, because with many
+// partitions the first attempt does not save all of its offsets.
 std::uint64_t CommitSequence::lost_in(const Manifest& manifest) const {
   return std::max(count_of(manifest.lost), redo_records_ - std::min(redo_records_, manifest.records));
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
-  // The baseline (each old partition's first offset for the lake) may need several KV rows. The row at
-  // baseline_key() is written last, because it marks the baseline as complete. The keys of the other rows
-  // contain the time, so that those of an interrupted attempt do not conflict with them.
+  // The baseline gives, for each partition that is older than the sink, the offset at which copying begins.
+  // It may need several KV rows. The row at baseline_key() is written last, because it marks the baseline as
+  // complete. The keys of the others contain the time, so that they cannot collide with those of an
+  // interrupted attempt.
   const std::int64_t attempt = context_.sink.executor.clock().wall_us();
   while (baseline.size() > kBaselinePageEntries) {
     Baseline page;
@@ -404,8 +406,8 @@ Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
   return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_);
 }
 
-// Returns the window's manifest with the objects that are kept from an interrupted upload, but without those
-// that are yet to be built.
+// Returns the initial manifest of an upload. It lists only the objects that are kept from an interrupted
+// attempt; the caller adds the others as it builds them.
 Manifest CommitSequence::manifest_before_upload(const UploadAction& action, const Upload& upload) {
   const SinkContext& sink = context_.sink;
   const WindowFormat& format = upload.spec.format;
@@ -421,17 +423,17 @@ Manifest CommitSequence::manifest_before_upload(const UploadAction& action, cons
 
 Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Upload upload) {
   WindowFormat& format = upload.spec.format;
-  // Decides whether the objects get columns for keys, headers and binary values. That need not be stored
-  // before the upload, because a repeated upload derives the same value: it has the same previous commit, and
-  // either the same records or the objects of the first attempt.
+  // Decides whether the objects get columns for message keys, headers and binary values. The decision need
+  // not be saved for a retry after a crash: the retry sees the same previous commit, and either the same
+  // records or this attempt's objects, and so decides the same.
   format.message_columns =
       pointer_.message_columns || needs_message_columns(*action.plan) ||
       std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
   Manifest manifest = manifest_before_upload(action, upload);
 
-  // The queue's next owner may commit any object that it finds in the bucket, so an object's content must not
-  // change. An existing object is therefore overwritten only with the same bytes as in the window's first
-  // upload. An attempt whose bytes may differ stops if the key exists.
+  // The next node to take over the queue may commit any object that it finds in the bucket, so an object's
+  // content must never change. A repeated upload therefore overwrites objects only if it produces the same
+  // bytes as the first attempt, and otherwise stops if a key exists.
   const IfExists if_exists =
       !action.redo || repeats_objects(action) ? IfExists::overwrite_as_owner : IfExists::end_run;
   const std::uint64_t exempt_bytes = upload.exempt_bytes(*action.plan);
@@ -444,7 +446,7 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     const auto build = [&] {
       auto object =
           build_object(*action.plan, index, upload.spec, upload.decoder ? &*upload.decoder : nullptr);
-      // Frees the window's records after its last object. That is slow, so it is done here on the encoding
+      // Free the records once the last object is built. That is slow, so it is done here on the encoding
       // thread.
       if (index + 1 == count) action.plan.reset();
       return object;
@@ -494,8 +496,8 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
   co_return std::nullopt;
 }
 
-// Waits a random time before uploading a window that ends on a full hour or day, because every queue on every
-// node closes a window then.
+// Waits a random time before an upload whose time range ends on a full hour or day. Every queue on every node
+// uploads at that moment, and the delay spreads the load on the bucket.
 Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
   const Align align = context_.sink.unit.align;
   const std::int64_t end = action.plan->bounds.t_end;
@@ -531,9 +533,9 @@ bool CommitSequence::repeats_objects(const UploadAction& action) const {
          intent.writer == lake::writer_string(format_of(intent)->kind, context_.sink.version);
 }
 
-// When an interrupted upload is repeated, a PUT of an earlier attempt may still reach the bucket. That is
-// harmless only if this attempt writes the same objects and neither attempt reports lost records. In any
-// other case, this waits until such requests must have ended, so that it sees their results.
+// Before an interrupted upload is repeated, waits until any PUT of an earlier attempt must have ended, so
+// that none can change the bucket later. It does not wait if this attempt writes the same objects and neither
+// attempt reports lost records, because a late PUT is then harmless.
 Task<std::optional<RunStop>> CommitSequence::wait_for_earlier_attempts(const UploadAction& action) {
   if (repeats_objects(action) && action.plan->lost.empty()) {
     const OffsetRanges& first = action.redo->details.offsets;
@@ -584,9 +586,9 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   context_.log.info("redo_keeps_objects", {{"k", intent.bounds.k}, {"objects", upload.kept.size()}});
   if (intent.writer == lake::writer_string(spec.format.kind, context_.sink.version)) co_return std::nullopt;
 
-  // Records in the intent (the KV row that announced the upload) that a second build of Queen is writing this
-  // window. Without that, a later attempt by the first build would not wait for the PUTs of this one, which
-  // could replace a committed object with other bytes.
+  // This upload was begun by another build of Queen, whose objects may have other bytes. Note in the upload's
+  // KV row that two builds have worked on it. Otherwise a later attempt by the first build would not wait for
+  // this attempt's PUTs to end, and one of them could replace a committed object.
   Intent marked = intent;
   marked.details.other_writer = true;
   co_return co_await store_intent(encode(marked));
@@ -602,8 +604,8 @@ Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& a
   Upload upload;
   upload.spec = {format_, context_.path, context_.sink.unit.align, context_.sink.version};
 
-  // The window's records count against the memory budget until its last object is built, so that an
-  // unresponsive bucket cannot exhaust memory.
+  // The records to upload count against the memory budget until the last object is built from them, so that
+  // an unresponsive bucket cannot exhaust memory.
   context_.report_memory(context_.row.buffered_bytes + action.plan->weight);
   co_await delay_at_boundary(action);
 
@@ -668,14 +670,14 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   if (stop) co_return stop;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
 
-  // Offsets that the window's first upload found lost, and that have been erased since, will never be in a
-  // manifest. They are deducted from the losses that are counted but not yet in a manifest; otherwise a new
-  // loss would be taken for them, and go uncounted.
+  // `lost_.uncommitted` counts the lost records that are in no manifest yet. Deduct those that the first
+  // attempt at this upload found lost and that have been erased since, because they will never be in one.
+  // Otherwise as many new losses would be taken as already counted.
   const std::uint64_t erased = count_of(subtract(std::exchange(redo_lost_, {}), manifest.lost));
   lost_.uncommitted -= std::min(lost_.uncommitted, erased);
 
-  // The KV row that counts lost records is written atomically with the commit, because from then on a
-  // committed manifest reports this window's losses.
+  // The manifest being committed reports its lost records, so they no longer count as unreported. The KV row
+  // with those counts is updated atomically with the commit.
   std::optional<LossCount> lost;
   if (const std::uint64_t records = lost_in(manifest); records > 0 || lost_.uncommitted > 0) {
     lost = loss_count_with(records);
@@ -686,10 +688,10 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   co_return co_await write_pointer(std::move(next), std::move(lost));
 }
 
-// Every file that a maintenance commit refers to is in the bucket before its intent (the KV row that
-// announces it) is stored, and every attempt writes the same manifest. So a repeated attempt need not wait
-// for earlier PUTs. A stored intent is always carried out, because a late PUT of its manifest could otherwise
-// replace the manifest of another window with the same number.
+// Commits a maintenance change to the lake, such as a merge of files. Its files are all in the bucket before
+// `intent`, which describes the change, is saved in the KV store, and every attempt writes the same manifest.
+// So a retry need not wait for earlier PUTs. A saved change is never abandoned, because a late PUT of its
+// manifest could then replace that of another commit with the same number.
 Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceIntent intent, Redo redo) {
   INVARIANT(!finished_, "maintenance window {} replaces an uploaded window", intent.k);
   std::optional<RunStop> stop;
@@ -728,9 +730,8 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   stop = co_await check_bucket_not_behind(context_, lease_, pointer_);
   if (stop) co_return stop;
 
-  // The KV row that counts lost records is rewritten with this window's number. The queue's next owner uses
-  // the row's count of losses that are in no manifest yet only if the row has the number of the last
-  // committed window.
+  // The KV row that counts lost records must carry the number of the latest commit, or the next node to take
+  // over the queue ignores its count of unreported losses. So rewrite it with this commit's number.
   std::optional<LossCount> carried;
   if (lost_.uncommitted > 0) carried.emplace(lost_).k = intent.k;
   co_return co_await write_pointer(std::move(next), std::move(carried));
@@ -755,8 +756,8 @@ Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::
 
 Task<std::optional<RunStop>> CommitSequence::maintain_table(LastStep last) {
   if (context_.sink.unit.table != TableFormat::iceberg || pointer_.k == 0) co_return std::nullopt;
-  // A queue that does not exist is recovered and examined again every few seconds. Its Iceberg table is not
-  // loaded each time, once the table and its version-hint.text are up to date.
+  // This runs every few seconds for a queue that does not exist. Avoid loading its Iceberg table each time,
+  // once the table and its version-hint.text are up to date.
   const bool current =
       context_.hinted_table == pointer_.table && iceberg::snapshot_of(pointer_.table) == pointer_.k;
   if (context_.absent && current) co_return std::nullopt;
@@ -817,8 +818,8 @@ Task<std::optional<RunStop>> CommitSequence::write_checkpoint(Checkpoint checkpo
   if (checkpoint_k_ == checkpoint.k) checkpoint_k_.reset();
   const std::uint64_t k = checkpoint.k, parts_from_k = checkpoint.parts_from_k();
 
-  // The checkpoint's new part objects are uploaded first, so that a stored checkpoint never names a part that
-  // is missing.
+  // A large checkpoint of read offsets refers to parts that are separate objects. Upload the new parts first,
+  // so that a stored checkpoint never names a missing one.
   bool stored = true;
   for (const CheckpointPart& part : checkpoint.parts) {
     if (!stored || !part.changes) continue;

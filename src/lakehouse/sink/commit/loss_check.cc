@@ -6,8 +6,8 @@
 namespace queen::sink {
 namespace {
 
-// How many committed windows are searched, newest first, for the offsets of a partition that the last
-// checkpoint does not have.
+// To tell whether records that have left the log were copied, the lake's commits are searched, newest first.
+// This limits how many, for a partition that is not in the last checkpoint of read offsets.
 constexpr std::uint64_t kWindowsSearchedMax = 256;
 constexpr int kWindowReadAttempts = 5;
 
@@ -29,7 +29,8 @@ void LossCheck::restored(const Restored& restored) {
   if (!point.intent) return;
 
   // `baseline_` has, for each partition that is older than the sink, the offset at which copying began; lower
-  // offsets are not losses. A partition that it lacks gets its lowest offset in the last announced upload.
+  // offsets are not losses. For a partition without an entry, use its lowest offset in the last upload that
+  // was begun.
   Baseline read_from;
   for (const OffsetRange& range : point.intent->details.offsets) {
     std::uint64_t& from = read_from.try_emplace(range.partition, range.from).first->second;
@@ -44,22 +45,22 @@ void LossCheck::inherit(const CommitAction& window, std::string manifest_key) {
   newest_key_ = std::move(manifest_key);
 }
 
-// `open` has the offset ranges that left the log and may be lost. This advances the start of each past the
-// offsets of its partition in `committed`, which the lake accounts for.
+// Shrinks the possibly lost offset ranges in `open`: each then starts after its partition's offsets in
+// `committed`, which the lake has or already reports as lost.
 void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source source) const {
   for (const OffsetRange& range : committed) {
-    // A range that a manifest reports as lost has its partition's creation time in `ts_min`. If a restore
-    // from a backup has undone that time, this log may have a different partition of the same name. So the
-    // range is then matched by exact creation time, not just by overlapping times.
+    // In an offset range that a manifest reports as lost, `ts_min` is the partition's creation time. If a
+    // restore from a backup has undone that creation, a different partition may now have the same name. The
+    // range then applies only to a partition with exactly that creation time.
     const bool abandoned = source != Source::file && is_abandoned(abandoned_, range.ts_min);
     for (auto [at, end] = open.equal_range(range.partition); at != end; ++at) {
       Candidate& candidate = at->second;
       if (!candidate.range.overlaps_in_time(range)) continue;
       if (abandoned && candidate.range.ts_min != range.ts_min) continue;
 
-      // This report of lost offsets may come from a log that a restore has since replaced, so it does not
-      // show that the lower offsets of this log were copied. It is only noted, so that its own offsets are
-      // not counted as lost twice.
+      // This range may have been reported as lost before a restore from a backup reused its offsets, so it
+      // does not show that the lower offsets were copied. Only remember it, so that its own offsets are not
+      // counted as lost twice.
       if (source == Source::maybe_abandoned_lost) {
         candidate.counted.push_back(range);
         continue;
@@ -72,9 +73,9 @@ void LossCheck::apply(const OffsetRanges& committed, Candidates& open, Source so
   }
 }
 
-// Reads a data object's offsets, without the rows that a restore from a backup has removed from the log,
-// because the log has since given their offsets to other records. One object can have both kinds of rows, in
-// the window in which the backup ends.
+// Reads which offsets a data object in the lake contains. Leaves out records that a restore from a backup has
+// undone, because their offsets have since been given to other records. An object that spans the time of the
+// backup can have both kinds.
 Task<tl::expected<StoredObject, RunStop>> LossCheck::read_own_rows(std::string key) {
   const auto is_own = [this](const lake::ReadRecord& row) { return !is_abandoned(abandoned_, row.ts); };
   return read_object(context_, lease_, std::move(key), Layout::merged, is_own);
@@ -103,9 +104,9 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   apply(manifest.lost, open, abandoned ? Source::maybe_abandoned_lost : Source::lost);
   for (const ManifestObject& object : manifest.objects) {
     if (object.run && abandoned_.empty()) {
-      // The manifest has the offsets of an object with a single partition. The object need not be downloaded
-      // if the partition existed throughout the window, because the offsets cannot then be those of an
-      // earlier partition of the same name.
+      // For an object with a single partition, the manifest gives the offsets. They can be used without
+      // downloading the object if the partition existed throughout the manifest's time range, because they
+      // cannot then belong to an earlier partition of the same name.
       const auto [first, end] = open.equal_range(object.run->partition);
       if (std::all_of(first, end, [&](const auto& one) {
             return one.second.range.ts_min <= manifest.bounds.t_start &&
@@ -130,8 +131,8 @@ Task<std::optional<RunStop>> LossCheck::search_window(std::uint64_t k, std::stri
   co_return std::nullopt;
 }
 
-// Calls `read`, which searches the committed window number `k`. Giving up on a window may report copied
-// records as lost, so even an error that seems permanent is retried a few times.
+// Calls `read`, which searches the lake's commit number `k` for records that may be lost. Giving up could
+// make copied records count as lost, so even an error that seems permanent is retried a few times.
 Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Attempt& read) {
   for (int attempt = 1;; ++attempt) {
     if (context_.interrupt.any()) co_return RunStop{QueueState::drained, ""};
@@ -145,7 +146,7 @@ Task<std::optional<RunStop>> LossCheck::with_retries(std::uint64_t k, const Atte
   }
 }
 
-// Returns the earliest log time that a record in this range of possibly lost offsets can have.
+// Returns the earliest timestamp that a record in this range of possibly lost offsets can have.
 std::int64_t LossCheck::search_from(const Candidate& candidate) const {
   return std::max(candidate.range.ts_min, candidate.after_checkpoint ? checkpoint_end_ : 0);
 }
@@ -160,10 +161,10 @@ bool LossCheck::may_have_candidate(const LiveFile& file, const Candidates& open)
   });
 }
 
-// Searches the files in the lake's inventory (its list of live files) for the possibly lost offsets in
-// `open`. Files are chosen by time, because they may have been merged or have expired. Leaves the ranges in
-// `open` if it cannot finish. A range that is reported as lost does not end the search for its partition,
-// because the records after it may have been merged into an earlier page, or have expired.
+// Searches the lake's live files, newest first, for the possibly lost offsets in `open`, and leaves the
+// ranges there if it cannot finish. Files are chosen by their times, because merges and expiry have changed
+// the files of each commit. A partition's search goes on past a range that is already reported as lost,
+// because the records after that range may have been merged into a file listed earlier, or have expired.
 Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& inventory, Candidates& open,
                                                          Losses& out) {
   const WindowSlot slot = co_await context_.sink.acquire_window_slot();
@@ -190,9 +191,9 @@ Task<std::optional<RunStop>> LossCheck::search_inventory(const Inventory& invent
   co_return std::nullopt;
 }
 
-// Classifies the possibly lost offsets in `open` once all live files have been searched. Offsets that are in
-// no file are lost only if their file could not have expired or been left out of `inventory`. Otherwise their
-// fate is unknown.
+// Classifies the possibly lost offsets in `open` once all of the lake's live files (`inventory`) have been
+// searched. Offsets in no file count as lost only if a file with them could neither have expired nor be
+// missing from that list. Otherwise they are reported as unknown.
 void LossCheck::settle_after_inventory(const Inventory& inventory, Candidates& open, Losses& out) {
   for (const auto& [partition, candidate] : std::exchange(open, {})) {
     if (candidate.range.from > candidate.range.to || candidate.range.ts_max < inventory.expired_before)
@@ -240,12 +241,12 @@ Task<std::optional<RunStop>> LossCheck::load_inventory(const std::string& key, I
   co_return std::nullopt;
 }
 
-// Searches the committed windows, newest first, for the possibly lost offsets in `open`, and moves each range
-// to `out` once its search has ended. The older windows that the list of live files, `root`, covers are
-// searched together, as the last step.
+// Searches the lake's commits, newest first, for the possibly lost offsets in `open`, and moves each range to
+// `out` once its search has ended. The older commits, whose files are in the list of live files (`root`), are
+// searched together as the last step.
 Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Candidates& open, Losses& out) {
   std::string key = newest_key_;
-  std::int64_t end = newest_end_;  // upper bound on the end time of the window that is searched next
+  std::int64_t end = newest_end_;  // No record in commit `k` or an older one is as late as this time.
   for (std::uint64_t k = newest_k_;; --k) {
     std::erase_if(open, [&](const auto& entry) {
       const Candidate& one = entry.second;
@@ -262,8 +263,9 @@ Task<std::optional<RunStop>> LossCheck::search_windows(const Inventory& root, Ca
     };
     auto stop = co_await with_retries(k, search);
     if (stop && stop->state != QueueState::failed) co_return stop;
-    // A window that cannot be read, because it has expired or was archived, must not stop the queue. This
-    // search for lost records, and later ones, end at that window.
+    // A commit whose objects cannot be read, because they have expired or were archived, must not stop the
+    // copying of the queue. This search for lost records, and later ones, go no further back than that
+    // commit.
     if (stop && !summarized) floor_k_ = k;
     if (stop || summarized) break;
 
@@ -286,9 +288,9 @@ Task<tl::expected<LossCheck::Losses, RunStop>> LossCheck::find_lost(std::vector<
   if (!stop) stop = co_await search_windows(root, open, out);
   if (stop) co_return tl::unexpected(std::move(*stop));
 
-  // The search of the lake ended early, at a limit or an unreadable object, for the removed offset ranges
-  // that are still in `open`. A range counts as lost if a checkpoint or a window shows where copying of its
-  // partition stopped. Otherwise it may be in an unsearched window, and is reported as unknown.
+  // Offset ranges remain in `open` if the search of the lake ended early, at a limit or an unreadable object.
+  // Such a range counts as lost if a checkpoint or a commit shows where copying of its partition stopped.
+  // Otherwise it may be in a commit that was not searched, and is reported as unknown.
   for (const auto& [partition, candidate] : open) {
     if (candidate.after_checkpoint || candidate.found) {
       settle(candidate, out);

@@ -141,7 +141,8 @@ void read_prefix(Reader& in, UnitSettings& unit) {
 
 constexpr std::string_view kLakeScheme = "s3://";
 
-// A value with any scheme counts as a URL, so that gs://bucket is refused and does not become a directory.
+// Returns whether the lake's location is a URL rather than a local directory. Any scheme counts, so that
+// gs://bucket is refused instead of being taken for a path.
 bool is_lake_url(const Setting& setting) {
   return setting.value.find("://") != std::string::npos;
 }
@@ -212,8 +213,8 @@ void add_aws_defaults(Reader& in, UnitSettings& unit) {
   unit.path_style = unit.bucket.find('.') != std::string::npos;
 }
 
-// Returns the defaults that QUEEN_LAKE_DIR sets for the default tenant's sink. They never apply to the
-// document of a tenant's sink.
+// Returns the defaults that QUEEN_LAKE_DIR sets for the default tenant's sink. They never apply to a sink
+// that a tenant configures with its own settings document.
 UnitSettings read_lake_defaults(Reader& in) {
   const Setting& setting =
       in.text("QUEEN_LAKE_DIR",
@@ -231,7 +232,8 @@ UnitSettings read_lake_defaults(Reader& in) {
   if (is_lake_url(setting)) {
     parse_lake_url(in, setting, unit);
     add_aws_defaults(in, unit);
-    unit.max_window_us = kMinuteUs;  // longer than for a directory, because S3 charges for each request
+    // Commit less often than to a local directory, because S3 charges for each request.
+    unit.max_window_us = kMinuteUs;
   } else {
     unit.bucket = resolve_lake_directory(in, setting);
     unit.max_window_us = 5 * kSecondUs;

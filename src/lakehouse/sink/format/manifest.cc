@@ -184,8 +184,9 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   if (intent.operation == Operation::drop) return out;
 
   out.abandoned = pointer.abandoned;
-  // The user-defined columns that maintenance wants to commit apply only if they are a valid evolution of the
-  // committed ones. A window of records may have committed newer columns since maintenance read them.
+  // Use the user-defined columns that this maintenance commit asks for only if they are a valid schema
+  // evolution of the committed ones. An upload of records may have committed newer columns since maintenance
+  // read them.
   const auto changed = lake::parse_columns(intent.columns);
   out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
   out.misfits.resize(out.columns.size());
@@ -316,8 +317,8 @@ bool matches(const Manifest& manifest, const Intent& intent, std::string_view si
 }
 
 std::uint32_t hash_of(const lake::Columns& columns) {
-  // The hash omits the columns' names and order. Iceberg finds columns by id, so a change of those is no
-  // reason to rewrite a file.
+  // The hash tells whether a data file was written with other columns and needs rewriting. It omits their
+  // names and order, because Iceberg finds columns by id.
   std::uint32_t hash = 0;
   for (std::size_t i = 0; i < columns.size(); ++i)
     hash += static_cast<std::uint32_t>(

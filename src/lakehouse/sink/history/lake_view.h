@@ -46,8 +46,8 @@ class LakeView {
   // kUnindexed as their `slice`.
   static constexpr std::uint64_t kUnindexed = UINT64_MAX;
   Task<Result<Extents>> extents(std::string_view partition, TimeSpan times);
-  // Returns the partition's first offset that the lake reports as lost and that the partition index does not
-  // cover yet, or UINT64_MAX.
+  // Returns the partition's lowest offset that the lake reports as lost, or UINT64_MAX. Looks only at the
+  // recent commits that the lake's index of partitions does not cover yet.
   Task<Result<std::uint64_t>> first_unindexed_loss(std::string_view partition, TimeSpan times);
 
   // Returns the lake's data files that overlap `times`, oldest records first. It may stop once it has

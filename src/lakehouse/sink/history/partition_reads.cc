@@ -130,7 +130,7 @@ class RangeReader {
     query::LakeMessages out;
     std::uint64_t bytes = 0;
     bool full = false;
-    // If the lake has a gap at the next wanted offset, the offset after it.
+    // Set if the lake lacks the next wanted offset: the first offset that it has after that gap.
     std::optional<std::uint64_t> found = {};
     std::optional<Error> error = {};
     // Position of the partition's first index entry that is not yet scheduled for reading; unset if all are.
@@ -146,8 +146,9 @@ class RangeReader {
     Extent extent;
   };
 
-  // Looks up the partition of `read` in the lake's index, and schedules each entry that may have wanted
-  // messages for reading, up to this range's share of Bounds::planned_extents.
+  // Looks up the partition of `read` in the lake's index, and adds to `steps_` each entry that may have
+  // wanted messages. All reads of the request share Bounds::planned_extents entries equally; `read.unplanned`
+  // tells where to continue.
   Task<void> plan(Read& read) {
     const TimeSpan times = view_.live(read.range.times);
     Result<Extents> extents =
@@ -165,8 +166,8 @@ class RangeReader {
       }
       Extent extent = (*extents)[i];
       if (extent.slice == 0 || extent.last < read.next()) continue;
-      // The index entries are later sorted by `slice`, the number of their group of files. It is made
-      // non-decreasing here, so that the sort keeps a partition's entries in order.
+      // The index entries are later sorted by `slice`, which numbers groups of the lake's files. Raise it
+      // where it would decrease, so that the sort keeps one partition's entries in order.
       extent.slice = slice = std::max(slice, extent.slice);
       extent.times = extent.times.within(times);
       steps_.push_back({&read, extent});
@@ -174,8 +175,8 @@ class RangeReader {
     }
   }
 
-  // Follows further entries of the partition index until `read` has a message. An entry may have the wanted
-  // offset only in rows that a restore from a backup has removed from the log, so nothing is known to be
+  // Tries further entries of the lake's index until `read` has a message. An entry may cover the wanted
+  // offset only with records that a restore from a backup has undone, so the offset is not known to be
   // missing until every entry has been tried.
   Task<void> read_until_found(Read& read) {
     while (read.empty() && read.unplanned && !read.done() && bytes_ < bytes_max_) {
@@ -203,9 +204,9 @@ class RangeReader {
     steps_.clear();
   }
 
-  // Hides the bucket's latency by loading, concurrently, the first row group for each of the scheduled index
-  // entries from `steps_[i]` on. It goes as far as the average message size so far says that they will be
-  // needed. Returns the position of the first entry that it left out.
+  // Hides the bucket's latency by loading, concurrently, the first row group of each pending read from
+  // `steps_[i]` on. It stops where the byte limit would be reached, judging by the average message size so
+  // far. Returns the index of the first step that it left out.
   Task<std::size_t> prefetch(std::size_t i) {
     constexpr std::uint64_t kCacheBytesEach = 8 << 20;
     const std::uint64_t each = bytes_ / count_ + 1;

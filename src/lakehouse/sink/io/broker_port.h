@@ -104,9 +104,9 @@ struct ChangedPage {
   std::optional<std::string> next;  // cursor for the next page of partitions; unset on the last page
   // In µs. Set only if the request asked for it and the queue exists.
   std::optional<std::int64_t> queue_created_at = {};
-  // The KV rows that describe deleted partitions. Only the last page of a listing has them, or a page that
-  // says that the queue is unknown. They are read after the partitions, so that a partition which is deleted
-  // during the listing is not missed.
+  // The KV rows that describe deleted partitions. They come only with the last page of a listing of
+  // partitions, or with the error that the queue is unknown. They are read after the partitions, so that a
+  // partition which is deleted during the listing is not missed.
   std::vector<Tombstone> tombstones = {};
   bool more_tombstones = false;
 };

@@ -19,11 +19,12 @@ namespace queen::sink {
 template <class T>
 using JobResult = tl::expected<T, RunStop>;
 
-// Returns a hash of the facts about a data file that both a window's manifest and the Iceberg table record:
-// its key, its sizes, and the bounds of the fixed columns. check_new_windows() uses it to compare the two.
+// Returns a hash of a data file's key, its sizes, and the bounds of its built-in columns. The sink's own
+// manifest and the Iceberg table both record these, so comparing hashes shows whether the two agree.
 std::uint64_t fingerprint_of(const ManifestObject& object);
-// Returns the hash of the file's key, sizes and column bounds, as for `file.object`. The hash is altered if
-// the file's times or partition contradict those bounds, so that it matches nothing.
+// Returns fingerprint_of(file.object), for comparing the file with its entry in the Iceberg table. If the
+// file's listed times or partition contradict its column bounds, returns a different value, so that the
+// comparison fails.
 std::uint64_t fingerprint_of(const LiveFile& file);
 
 // The next version of a queue's inventory (its list of live files), while maintenance edits it. Used on the
@@ -60,24 +61,27 @@ class Draft {
 
   QueueContext& context;
   Lease& lease;
-  const Committed pointer;              // the last commit whose files this list of live files includes
+  const Committed pointer;              // The sink's last commit to the lake, on which this draft is based.
   const std::int64_t complete_through;  // log time, µs, before which the lake gets no further records
   Inventory inventory;
-  // A maintenance job that has changed something sets this to another value than `append`, to have the change
-  // committed. A commit has only one operation, so no other job then runs.
+  // The kind of change to commit; `append` means that no maintenance job has changed anything yet. A commit
+  // has only one kind, so once a job has set this, no other job runs.
   Operation operation = Operation::append;
   std::vector<LiveFile> removed, added;  // the data files that the commit will remove from the table and add
-  // Key and size of the first object that was uploaded. Before the commit it is checked to be still in the
-  // bucket.
+  // Key and size of the first object that maintenance uploaded. Before committing, the sink checks that it is
+  // still in the bucket.
   ManifestObject first_upload;
-  // How many files and lost ranges open() added to the stored list; each window counts as at least one.
+  // How many files and lost offset ranges open() added from commits that the stored list of live files lacks.
+  // Each such commit counts as at least one.
   std::size_t new_entries = 0;
-  // open() added ranges of lost offsets, which still need their second copy in the bucket.
+  // Whether open() found lost offsets that the stored list of live files lacks. The list is then stored
+  // without delay, so that the bucket has a second record of the loss.
   bool new_losses = false;
-  // Whether merges decode binary values to JSON. It is cleared if the schema registry fails.
+  // Whether merging lake files also decodes their binary values to JSON. Cleared if the schema registry
+  // fails.
   bool decodes = context.sink.unit.decodes(context.queue) && !context.sink.calls.why_no_decoding();
-  // The number of the first window that open() added to the list of live files, and the fingerprint_of() each
-  // Parquet file from there on.
+  // The number of the first commit that open() added to the list of live files, and a hash of each Parquet
+  // file from that commit on, for checking them against the Iceberg table.
   std::uint64_t first_new_k = 0;
   std::set<std::uint64_t> new_files;
 

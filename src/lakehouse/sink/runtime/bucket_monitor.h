@@ -47,7 +47,8 @@ class BucketMonitor {
   bool unreachable_ = false;  // the bucket is unreachable from this node
   bool requested_ = false;    // some node has announced in the KV store that it cannot reach the bucket
   bool probing_ = false;
-  // This node's count of failed bucket requests when it first saw that another node reaches the bucket.
+  // This node's count of failed bucket requests when it first saw that another node reaches the bucket. If
+  // the count rises further, the fault is local, and this node gives up its queues.
   std::optional<std::uint64_t> failures_at_offer_;
 };
 

@@ -8,8 +8,8 @@
 namespace queen::sink::detail {
 namespace {
 
-// A partition last written this long before the open window's start has no record for that window, so reading
-// starts at its end without a search by timestamp.
+// If a partition's last write precedes the time range to be copied by this margin, it has nothing to copy.
+// Reading then starts at its end, without a search by timestamp.
 constexpr std::int64_t kColdUs = 1'000'000;
 
 std::uint64_t after(std::int64_t last_offset) {
@@ -64,8 +64,8 @@ void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
   reorder(partition);
 }
 
-// Initialises `partition` from its first row in a listing. Returns false if it is idle and needs no full
-// state; only its read offset is then kept, in the PositionLog.
+// Initialises the state of a partition that the broker has listed for the first time. Returns false if the
+// partition is idle, in which case only its read offset is kept, to save memory.
 bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const PageContext& page) {
   partition.name = row.name;
   partition.created_at = row.created_at;
@@ -226,8 +226,8 @@ bool PartitionTable::take_records(Partition& partition, RecordList records, Time
   records = records.split_off(std::find_if(records.begin(), records.end(), unread));
   if (records.empty()) return false;
   for (const RecordView record : records) {
-    // Record missing offsets as lost, unless they are older than `wanted.from` and so belong to a window that
-    // is already closed.
+    // A gap in the offsets is a loss, unless the record after it is older than `wanted.from`: the gap then
+    // lies in a time range that the sink has already finished.
     if (record.offset > partition.next && record.ts >= wanted.from)
       record_loss(partition, partition.next, record.offset - 1);
     partition.read_up_to = std::max(partition.read_up_to, record.ts);
@@ -315,15 +315,16 @@ std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& p
   if (partitions_.empty()) return std::nullopt;
   std::int64_t smallest = reading_from().value_or(kForever);
   if (!open_.parked.empty()) smallest = std::min(smallest, open_.parked.begin()->first);
-  // Drops from the set to scan those fully read partitions that are known to have no unread record before
-  // `safe_time`, the time of the last complete listing. That holds for any partition that was known before
-  // the listing began, because the listing would have reported such a record.
+  // Stop examining the fully read partitions that can have no unread record before `safe_time`, the time of
+  // the broker's last complete listing of changed partitions. That holds for any partition known before the
+  // listing began, because the listing would have reported such a record.
   std::erase_if(open_.caught_up, [&](const Partition* partition) {
     return partition->first_seen_attempt < pass.attempt || partition->caught_up_at >= pass.safe_time;
   });
   for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
-  // Fully read partitions that were dropped from the scan above count as read up to the time of the last
-  // complete listing (`safe_time`). That may understate their progress, but no window can end later anyway.
+  // Fully read partitions that are no longer in `caught_up` count as read up to `safe_time`, the time of the
+  // last complete listing of partitions. They may be further, but the sink cannot commit beyond that time
+  // anyway.
   const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
   INVARIANT(unread + open_.caught_up.size() <= partitions_.size(),
             "{} unread and {} caught up of {} partitions", unread, open_.caught_up.size(),
@@ -392,7 +393,9 @@ WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
 void PartitionTable::evict_from(std::int64_t from) {
   for (auto at = buffered_.begin(); at != buffered_.end();) {
     Partition* partition = (at++)->second;
-    if (partition->in_flight) continue;  // do not rewind: the pending fetch continues from the current offset
+    // Eviction moves the read offset back, which must not happen while a fetch from the current one is
+    // pending.
+    if (partition->in_flight) continue;
     RecordList& buffer = partition->buffer;
     RecordList later = buffer.split_off(buffer.lower_bound(std::max(from, partition->incarnation_start)));
     if (later.empty()) continue;
@@ -459,8 +462,9 @@ Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) {
     // Save nothing for a partition whose offset is still being searched for by timestamp. The next node to
     // run this sink searches again.
     if (partition.position_pending) continue;
-    // Save no offset for a partition that was created after this window and whose first records have left the
-    // log. Only a later window can report that loss, and a restart from the saved offset would miss it.
+    // Save no offset for a partition that was created after `t_end`, the end of the committed time range, and
+    // whose first records have left the log. Only a later commit can report that loss, and a restart from the
+    // saved offset would miss it.
     if (partition.created_at >= t_end && partition.log_start > 0) continue;
     const auto own = partition.buffer.lower_bound(partition.incarnation_start);
     const bool waiting = own != partition.buffer.end();
@@ -516,9 +520,9 @@ void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time
     range.from = named ? restored->second.offset : logged->offset;
     if (range.from <= range.to) add_unverified({range, range.from, true});
   } else {
-    // The sink has no read offset for this deleted partition, but its last write is not older than the
-    // uncommitted time range, so at least its last record belongs in the lake. Its offsets are noted as
-    // possibly lost, to be looked for there.
+    // The sink has no read offset for this deleted partition, but its last write came after the time range
+    // that is already committed, so at least its last record belongs in the lake. Note its offsets as
+    // possibly lost; the lake is searched for them later.
     add_unverified({range, std::min(row.log_start, range.to)});
   }
 }

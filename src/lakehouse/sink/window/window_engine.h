@@ -52,12 +52,13 @@ struct EngineSettings {
 // queue's lease.
 struct RestorePoint {
   std::optional<Committed> committed;
-  // The window that an earlier run began to commit. Ignored unless it directly follows the last committed
-  // one.
+  // The saved description of the last upload that was begun. If it directly follows the last commit, it was
+  // interrupted and must be finished; otherwise it is ignored.
   std::optional<Intent> intent;
   // The saved read offsets. Ignored if they are from a window later than the last committed one.
   std::optional<Checkpoint> checkpoint;
-  std::optional<std::int64_t> start = {};  // the start time that the setting `latest` chose earlier, in µs
+  // If the sink was told to start at `latest`, the time in µs that this meant when it first started.
+  std::optional<std::int64_t> start = {};
 };
 
 // The actions that the engine asks its caller to perform. The comment on each names the method that the
@@ -76,24 +77,25 @@ struct SeekAction {  // searches a partition for an offset by timestamp; then ca
   std::int64_t t = 0;  // find the first offset at or after this time, in µs
   std::optional<Uuid> id = {};
 };
-// Durably records the window that is about to be uploaded; then call on_intent_written(). Not issued for a
-// window that an earlier run has already recorded.
+// Saves in the KV store which records are about to be uploaded, so that the upload can be finished after a
+// crash; then call on_intent_written(). Not issued when such an upload is being finished.
 struct IntentAction {
   WindowBounds bounds;
   std::uint64_t records = 0;
-  OffsetRanges offsets = {};  // the window's offset ranges: first the lost ones, then those of its records
+  // The offset ranges that the upload covers: first `lost_ranges` lost ones, then those of its records.
+  OffsetRanges offsets = {};
   std::size_t lost_ranges = 0;
-  const WindowPlan* plan = nullptr;  // the window's records; valid until on_intent_written()
+  const WindowPlan* plan = nullptr;  // the records to be uploaded; valid until on_intent_written()
 };
-// Uploads a window's records; then call on_uploaded(), or adopt_finished() if an earlier run has already
-// uploaded the window's manifest.
+// Uploads the records of one time range (a window) to the bucket; then call on_uploaded(). Call
+// adopt_finished() instead if an interrupted attempt has already uploaded everything, including the manifest.
 struct UploadAction {
   std::shared_ptr<const WindowPlan> plan;  // the records to upload; the engine keeps no reference to them
-  // Set if an earlier run began to commit this window. Check first whether its manifest exists, and use the
-  // file format recorded here.
+  // Set if this repeats an interrupted upload, which it describes. Check first whether that upload's manifest
+  // exists, and use the file format recorded here.
   std::optional<Intent> redo;
 };
-struct CommitAction {  // marks the uploaded window `k` as committed; then call on_committed()
+struct CommitAction {  // commits upload number `k` to the lake; then call on_committed()
   std::uint64_t k = 0;
   std::int64_t t_end = 0;
 };
@@ -101,8 +103,8 @@ struct CheckpointAction {  // saves the read offsets, best effort; then call on_
   Checkpoint checkpoint;
 };
 struct IdleAction {};  // waits for one polling interval; then call on_idle_done()
-// take_actions() may return seeks, fetches and a listing of partitions together, in that order. Any other
-// action is returned alone.
+// A request from the engine to its caller. take_actions() may return seeks, fetches and a listing of
+// partitions together, in that order. Any other action is returned alone.
 using Action = std::variant<DiscoverAction, IntentAction, UploadAction, CommitAction, CheckpointAction,
                             IdleAction, SeekAction, FetchAction>;
 
@@ -110,15 +112,16 @@ enum class EngineState : std::uint8_t { filling, intent, upload, commit };
 
 struct EngineStatus {
   EngineState state = EngineState::filling;
-  std::uint64_t k = 0;                           // number of the last window committed to the lake; 0 = none
+  std::uint64_t k = 0;                           // number of the last commit to the lake; 0 = none
   std::optional<std::int64_t> t_end;             // end time of the last window committed to the lake
   std::optional<std::int64_t> complete_through;  // µs; the lake has every older record
-  std::optional<std::int64_t> safe_time;         // the latest applied time that the broker has reported
-  std::optional<std::int64_t> lag_us;            // max(0, safe_time - complete_through), when both are known
-  bool redo = false;                  // a window that an earlier run began to commit is being finished
-  std::uint64_t buffered_weight = 0;  // bytes of the buffered records that are not yet in a closed window
-  std::uint64_t closed_weight = 0;    // bytes of the records of a closed window whose upload has not begun
-  // Memory for restored offsets whose partitions have not been listed yet.
+  // The latest time, in µs, before which the broker has said that no new record can appear.
+  std::optional<std::int64_t> safe_time;
+  std::optional<std::int64_t> lag_us;  // max(0, safe_time - complete_through), when both are known
+  bool redo = false;                   // an interrupted upload is being finished
+  std::uint64_t buffered_weight = 0;   // bytes of the buffered records not yet assigned to an upload
+  std::uint64_t closed_weight = 0;     // bytes of the records assigned to an upload that has not begun
+  // The memory for read offsets loaded from the checkpoint, whose partitions the broker has not listed yet.
   std::uint64_t checkpoint_bytes = 0;
   std::size_t partitions = 0;  // number of partitions whose read offset is being tracked
   // The number of tracked partitions when the last complete listing of partitions ended.
@@ -136,34 +139,34 @@ class WindowEngine {
   // Returns the next actions for the caller to perform. Returns none if the engine is waiting for earlier
   // actions to complete, the queue is missing, or the engine has finished stopping (begin_drain()).
   std::vector<Action> take_actions();
-  // Predicts whether take_actions() will close a window or evict buffered records, which takes time in
-  // proportion to the partitions concerned. Everything else that take_actions() does is quick.
+  // Predicts whether take_actions() will be slow, because it gathers the buffered records for an upload or
+  // evicts some. Both take time in proportion to the partitions concerned; everything else is quick.
   bool about_to_close() const;
 
-  // Returns the description of a window that an earlier run began to commit and that this run must finish, if
-  // any.
+  // Returns the description of an upload that was interrupted before this engine started, and that it must
+  // finish first, if any.
   const std::optional<Intent>& redo() const;
-  // Skips to the commit of a window that an earlier run has already uploaded. Requires that redo() is set and
-  // on_uploaded() has not been called. The uploaded manifest defines which offsets the window reports as
-  // lost.
+  // Skips to the commit of an interrupted upload whose objects and manifest are all in the bucket. That
+  // manifest decides which offsets are reported as lost. Requires that redo() is set and on_uploaded() has
+  // not been called.
   void adopt_finished();
 
-  // Returns whether no window is being committed, so that the caller may use the next window number for a
-  // commit of its own, such as a merge of lake files.
+  // Returns whether no upload or commit of records is in progress, so that the caller may use the next commit
+  // number for a change of its own, such as a merge of lake files.
   bool between_windows() const;
   // Returns whether some partition may still be read at offsets that are already in the lake, as after a
   // restart. Requires that a window has been committed.
   bool rereading() const;
-  // Returns the partitions' read offsets as of the last committed window. Returns nullopt if some are still
-  // before that window's end, or are past lost offsets that no window has reported. Requires
-  // between_windows() and a committed window.
+  // Returns the partitions' read offsets as of the last commit. Returns nullopt if some have not reached the
+  // end of the committed time range, or are past lost offsets that no commit has reported. Requires
+  // between_windows() and at least one commit.
   std::optional<Checkpoint> checkpoint();
-  // Reports that the checkpoint last returned or issued is in the bucket. Later checkpoints then refer to its
-  // separately stored parts without writing them again.
+  // Tells the engine that its latest checkpoint of read offsets is in the bucket. Parts of it that are
+  // separate objects are then reused by later checkpoints, and not written again.
   void on_checkpoint_stored();
-  // From now on, once more than `count` partitions (at least 1) have their full state in memory, idle ones
-  // keep only their read offset, and checkpoints identify partitions by a key instead of a name. Version 0.1
-  // ignores such offsets.
+  // Limits the memory for partitions. From now on, once more than `count` (at least 1) have their full state
+  // in memory, idle ones keep only their read offset, and checkpoints identify partitions by a fixed-size key
+  // instead of a name. Release 0.1 ignores offsets saved that way.
   void limit_named_partitions(std::size_t count);
   void on_maintenance_committed();
 
@@ -183,18 +186,18 @@ class WindowEngine {
   void on_idle_done();
 
   // How fast the sink reads. `narrow` is for a node over its memory budget: the engine reads only what the
-  // open window needs, in one small fetch at a time. Reads cannot stop entirely, because a window closes only
-  // when every partition has been read up to the window's end time.
+  // next upload needs, in one small fetch at a time. Reads cannot stop entirely, because a time range can be
+  // uploaded, and its memory freed, only when every partition has been read to its end.
   enum class ReadPace : std::uint8_t { full, narrow };
   void set_read_pace(ReadPace pace);
 
-  // Frees memory by making the next take_actions() close the open window at the latest valid end time, if
-  // there is one. If unread partitions would limit the window to less than half of the buffered records, the
-  // newer half is evicted instead, and the window closes once the reads catch up.
+  // Frees memory by making the next take_actions() start an upload early, up to the latest time to which all
+  // partitions have been read. If lagging partitions would limit that to less than half of the buffered
+  // records, the newer half is evicted instead, and the upload starts once the reads catch up.
   void force_close();
-  // begin_drain() makes the engine stop reading. With FinishOpen::yes, it also commits the buffered records,
-  // as far as the last complete listing of partitions allows. A commit in progress always continues. At most
-  // one window commits during a drain.
+  // begin_drain() makes the engine stop reading, before it shuts down. With FinishOpen::yes, it also commits
+  // the buffered records up to the time of the last complete listing of partitions. A commit in progress
+  // always continues, and at most one commit completes during a drain.
   enum class FinishOpen : bool { no, yes };
   void begin_drain(FinishOpen finish_open);
   bool draining() const;
@@ -207,26 +210,27 @@ class WindowEngine {
   // the sink restarted.
   bool buffers_removed_records() const;
 
-  // Returns the start time that the setting `latest` chose, on the first call after it was chosen. The caller
-  // persists it for RestorePoint::start.
+  // If the sink starts at `latest`, returns the time that this was resolved to, once. The caller saves it,
+  // and passes it back in RestorePoint::start after a restart.
   std::optional<std::int64_t> take_chosen_start();
   // Returns how many existing records the start setting `latest` skipped, or 0 if a window was already
   // committed when this engine started.
   std::uint64_t records_skipped() const;
-  // Returns offset ranges that have left the log, but that an earlier run may have written to the lake. The
-  // caller checks them, and passes those that are not in the lake to add_lost() before the next
-  // take_actions().
+  // Returns offset ranges that left the broker's log unread, but that may have been copied to the lake before
+  // this engine started. The caller searches the lake, and passes those that it lacks to add_lost() before
+  // the next take_actions().
   std::vector<RemovedRange> take_unverified_lost();
   void add_lost(OffsetRanges lost);
-  // Returns whether every known record up to time `ts` is committed to the lake, or reported as lost by a
-  // committed window.
+  // Returns whether every known record up to time `ts` is either committed to the lake, or reported as lost
+  // in a committed manifest.
   bool accounted_for(std::int64_t ts) const;
   bool positions_known() const;
   // Returns the first offset that is not in the lake yet, for each partition created before `created_before`.
-  // Requires positions_known().
+  // Call it only once every partition's read offset is known (positions_known()).
   Baseline baseline(std::int64_t created_before) const;
-  // Returns the read offsets of the idle partitions that baseline() omits, if any, as the checkpoint of
-  // window 0. `start` is the time from which the queue is copied to the lake.
+  // baseline() omits idle partitions for which only a read offset is kept. This returns those offsets, if
+  // any, as a checkpoint that precedes the first commit. `start` is the time from which the queue is copied
+  // to the lake.
   std::optional<Checkpoint> rest_of_baseline(std::int64_t start);
   // Returns how many records are known to have left the log before reaching the lake, and are not yet
   // reported as lost in a committed manifest.

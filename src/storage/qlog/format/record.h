@@ -85,12 +85,12 @@ struct Record {
   // Message record: the partition id. Entry record or stub: the number of logs that the entry is written to.
   std::uint64_t pid = 0;
   std::uint64_t base_offset = 0;  // message record: its first offset; entry record or stub: the Raft term
-  // Message record: the number of messages. Entry record or stub: how far `seq` was ahead of the last synced
-  // entry when the record was written, or 0 if unknown.
+  // In a record of messages, their number. In a record of a log entry or its stub, the entry's index minus
+  // that of the last entry synced when the record was written, or 0 if unknown.
   std::uint32_t count = 0;
   std::int64_t created_at = 0;  // µs; the timestamp of the messages, or the time of the entry
-  // Message record: the transaction id hashes, then the messages. Entry record: the encoded entry. Stub: the
-  // entry's checksum and length.
+  // Depends on the kind of record: transaction id hashes followed by messages; an encoded log entry; or, in a
+  // stub for an entry that is stored in another log, the entry's checksum and length.
   BytesView body;
   bool batch = false;  // message records: the messages are stored as one Kafka record batch
   Stamp stamp = {};

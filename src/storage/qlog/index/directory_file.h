@@ -24,8 +24,8 @@ inline constexpr std::size_t kDirectoryChecksumAt = 48;
 inline constexpr std::size_t kDirectoryHeaderBytes = 56;
 inline constexpr std::size_t kDirectoryRowBytes = 36;
 
-// The offset range of one partition in one log file. If reclamation later rewrites the file, the file may
-// hold fewer offsets than this row says, but never more.
+// An index row with the offset range of one partition in one log file. If the file is later rewritten to free
+// the space of deleted records, it may hold fewer offsets than this row says, but never more.
 struct DirectoryRow {
   std::uint64_t pid = 0;
   std::uint64_t first_offset = 0;

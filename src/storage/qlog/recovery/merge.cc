@@ -76,15 +76,15 @@ struct Collected {
   }
 };
 
-// Returns whether an entry is complete: `parts` has its record or stub from every log that it was written to,
-// and all of its message records were found.
+// Returns whether a log entry reached the disk completely. An entry can span several logs: `parts` must have
+// its record or checksum stub from each of them, and all of its messages must have been found.
 Result<bool> complete(const Collected& all, Parts parts, const AppendsOf& appends_of,
                       const ReadEntry& read_entry, DamagePolicy& policy) {
   if (auto done = check_parts(parts, policy); !done) return std::move(done).error();
   const EntryPart* whole = whole_of(parts);
   if (parts.size() < parts.front().copies) return false;
-  // The full entry record is missing and only its checksums remain. check_parts() has reported that as
-  // damage, so count the entry as complete and let offline verification go on.
+  // No log has the entry itself, only stubs with its checksum. check_parts() has reported that as damage, so
+  // count the entry as complete and let offline verification go on.
   if (whole == nullptr) return true;
 
   const auto entry = read_entry(replay_of(*whole));
@@ -113,11 +113,11 @@ Status find_lost_files(const InspectContext& context, const std::vector<LogImage
   return {};
 }
 
-// Works out from all logs up to which entry they are known to have been synced (`merged.synced`), and how
-// many entries a truncation discards (`merged.entries_truncated`).
+// Sets `merged.synced` to the last entry that any log shows to have been synced, and
+// `merged.entries_truncated` to the number of entries that truncating at the first incomplete one discards.
 void weigh_evidence(const std::vector<LogImage>& images, Merged& merged) {
-  // Nothing tells which entries a lost file held, so assume that it held the first missing entry, and that
-  // the entry had been synced.
+  // A log file is missing, and nothing tells which entries it held. Assume the worst: that it held the first
+  // incomplete entry, and that the entry had been synced.
   if (!merged.lost_files.empty()) merged.synced = merged.truncate_from;
 
   std::uint64_t last = 0;
@@ -180,7 +180,8 @@ std::optional<std::uint32_t> missing_file(const LogImage& image) {
   return std::nullopt;
 }
 
-// Without a checkpoint, the logs must be complete from index 1. A missing file id shows that they are not.
+// Without a checkpoint, recovery must replay the logs from entry 1. Reports damage if that entry is
+// incomplete or a gap in the file ids shows that a log file is missing.
 Status check_first_files(const std::vector<LogImage>& images, const DurableState& durable,
                          const Merged& merged, DamagePolicy& policy) {
   if (durable.durable_index > 0) return {};

@@ -150,9 +150,9 @@ Status QueueLogsImpl::truncate_logs(EntryIndex first) {
   if (auto done = request_truncation(shared_->disk, root, first); !done) return done;
 
   const MutexLock truncating(truncation_mutex_);
-  // Lower the last written and synced indexes before any log is truncated. Reclamation may seal a file at any
-  // time, and puts next_index() in the header of the following file, where it must not exceed the index of
-  // the next entry.
+  // Lower the last written and synced entry indexes before any log is truncated. A background thread may
+  // start a new log file at any time, with next_index() in its header as the file's lowest entry index. The
+  // old value would be too high for the entries written after the truncation.
   last_index_ = first.value - 1;
   synced_index_ = first.value - 1;
   bookmarks_.clear();

@@ -30,7 +30,7 @@ enum class Owner : std::uint8_t {
 enum class OnErase : std::uint8_t {
   unaffected,  // the table has no data of the erased partition
   removed,     // the erased partition's rows are removed, by machine/commands/erasure.cc
-  reported,    // the table may keep data of the erased partition, and api/routes/erasures.cc says so
+  reported,    // the table may keep erased data, and the API's report says so (api/routes/erasures.cc)
   follows,     // the table is an index, whose rows are erased or kept with those that they refer to
 };
 
@@ -234,8 +234,8 @@ class Table : public AnyTable, public KeyCodec<Key>, public RowCodec<Row> {
     return false;
   }
 
-  // Finds the field of the key that names the row's tenant or partition. An unescaped field named `key` also
-  // counts: it holds a key of another table, which begins with the tenant.
+  // Finds the field of the table's key that names the row's tenant or partition. A field named `key` also
+  // counts if it is stored as raw bytes: it embeds a key of another table, which begins with the tenant.
   static constexpr OwnerField find_owner() {
     using Kind = OwnerField::Kind;
     constexpr auto& kAllFields = Table::kFields;

@@ -31,9 +31,9 @@ void turn_to_unread(store::CursorRow& row) {
 bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter) {
   const auto cursor = store::cursor_of(view, dead_letter.pid, dead_letter.group);
   if (!cursor) return false;
-  // The dead letter belongs to the current group if its cursor or its registration is older than the failure.
-  // Both are checked: a pop that names a partition creates a cursor without a registration, and a group can
-  // lose its cursors and stay registered.
+  // A consumer group may have been deleted and recreated since the message failed. It is still the same group
+  // if its cursor or its registration is no newer than the failure. Both are checked: a pop that names a
+  // partition creates a cursor without a registration, and a group can lose its cursors and stay registered.
   if (cursor->created_at <= dead_letter.failed_at) return true;
 
   const store::Group* group =
@@ -71,8 +71,9 @@ void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::
     lowest = offset;
     return false;
   });
-  // The cursor counts redriven messages, but none exists, which happens if an operator has skipped the log
-  // entry that added them. Reset the count, and go on with the partition's unread messages.
+  // The cursor says that dead letters are waiting for redelivery, but none is stored. That happens if an
+  // operator has skipped the log entry that added them. Reset the count, and go on with the partition's
+  // unread messages.
   if (!lowest) {
     row.redrive->waiting = 0;
     return turn_to_unread(row);
@@ -105,9 +106,9 @@ void emit_head_cursor(Cycle& cycle, CursorSet&& set) {
   redrive.head = next;
   redrive.batch_end = row.batch_end.value_or(-1);
 
-  // While redriven messages (dead letters returned to the group) were handled, `committed` pointed among
-  // them. Restore it to the group's stored place in the partition. A lease on redriven messages covers
-  // nothing after that place, so its `batch_end` is set to the same offset.
+  // To redeliver dead letters, this copy of the cursor had its `committed` offset moved back to them. Restore
+  // the group's real offset before the cursor is stored. A lease on such messages covers nothing after that
+  // offset, so the lease's last offset (`batch_end`) is set to it too.
   const store::CursorRow stored = store::cursor_of(cycle.view, set.pid, set.group).value();
   row.committed = stored.committed;
   row.total_consumed = stored.total_consumed;
@@ -135,14 +136,15 @@ bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std
 
 void forget_failures(Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
                      FunctionRef<bool(std::int64_t)> completed) {
-  // Deleting one row counts as searching this many transaction ids, towards the command's limit on work
-  // (CommandBudget::kSearchedIdsMax).
+  // A command may do only so much work, measured in transaction ids searched
+  // (CommandBudget::kSearchedIdsMax). Deleting one row counts as this many.
   constexpr std::uint64_t kIdsPerRow = 128;
   const std::int64_t last = set.row.committed;
   if (last <= before.committed || (!before.redrive && cycle.view.counters(queue.id).dead_letters == 0))
     return;
-  // Keep all dead letters if the lease delivered only the newest message (conflation) and that message has
-  // failed and blocks the partition. The cursor has then passed only messages that were never delivered.
+  // Delete no dead letters if the lease delivered only the newest message (conflation), and that message has
+  // failed and blocks the partition. The cursor has then passed only undelivered messages, so none of them
+  // has succeeded.
   if (before.lease_conflated && set.row.held()) return;
 
   // Delete the dead letters only of messages that were delivered. The cursor may also pass messages that
@@ -218,8 +220,9 @@ std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const
                     .transaction_id = std::string(message.transaction_id),
                     .payload = Bytes(message.payload),
                     .error = "the group was deleted before it completed the redriven message",
-                    // Backdated, so that a group of the same name that this log entry creates does not own
-                    // the dead letter.
+                    // A dead letter belongs to a consumer group only if the group existed when it failed. It
+                    // is backdated by 1 µs, so that it does not belong to a group that this same log entry
+                    // recreates.
                     .failed_at = cycle.now - 1,
                     .in_log = !message.has_copy});
     spent += 1 + (message.transaction_id.size() + message.payload.size()) / kBytesPerRow;
