@@ -63,8 +63,8 @@ void read_planner_settings(config::Reader& in, std::size_t groups, Settings& out
              "Maximum commands queued for planning. Further requests wait until their deadline; above twice "
              "this number they get 429.");
 
-  // The default admission budget is large enough for a full batch in every entry that may be in flight, and
-  // two more.
+  // By default, writes that wait to be planned may take enough memory to fill every log entry that can be in
+  // flight, and two more.
   out.admit_bytes_max = std::max<std::uint64_t>(128 << 20, (out.pipeline + 2) * out.batch_bytes_max);
   config::fit_budget(out.admit_bytes_max, out.memory.limit_bytes / 16 / groups);
   in.integer(out.admit_bytes_max, "QUEEN_RAFT_ADMIT_MAX_MB", {0, 1 << 20, kMiBAsBytes},
@@ -205,7 +205,8 @@ void read_metrics_settings(config::Reader& in, MetricsSettings& out) {
 
 Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size_t groups) {
   Settings out;
-  // These defaults apply only to a server. A broker that a tool opens keeps the defaults of Settings.
+  // The following defaults for the data directory, disk reserve and metrics apply only to a server. Tools
+  // that open a broker use the defaults in the struct Settings.
   out.directory = "/var/lib/queen/raft";
   out.reserve_bytes = 64 << 20;
   out.metrics.flush_us = kMinuteUs;

@@ -31,8 +31,8 @@ RecordView record_of(const query::Message& message, BytesView incarnation) {
 
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
-  // The most tombstones (KV rows that describe deleted partitions) in one page. Few, because each lists many
-  // partitions.
+  // The most KV rows of deleted partitions (tombstones) to return in one page. The limit is low because each
+  // row lists many partitions.
   constexpr std::uint32_t kRowsMax = 32;
   const query::KvListQuery query{.ns = std::string(machine::kSinkNamespace),
                                  .prefix = machine::tombstone_prefix(request.tombstones_of_sink, queue),
@@ -186,8 +186,8 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return old ? std::optional(old->error) : std::nullopt;
   }
 
-  // The cluster data version that allows a schema registry also introduced compressed Iceberg metadata, so
-  // one check serves both.
+  // Returns whether every node can read gzip-compressed Iceberg metadata. That came with the same cluster
+  // data version as decoding with a schema registry, so the check for decoding answers this too.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {

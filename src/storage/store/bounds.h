@@ -18,9 +18,9 @@ struct Bounds {
   // How many changed rows a checkpoint copies each time it takes the store's lock. The default holds the lock
   // for about 100 µs.
   Bound<std::size_t> delta_rows{256, AtLeast{1}};
-  // How many pairs of a partition and a consumer group one write visits to rebuild the indexes of poppable
-  // partitions or a queue's backlog counts (see View::index_step()). The rest is done in steps between log
-  // entries.
+  // Limits the work that one write does at once to rebuild the indexes of poppable partitions or to recount a
+  // queue's backlog, in (partition, consumer group) pairs visited. The rest is done in steps between log
+  // entries; see View::index_step().
   Bound<std::size_t> index_step{8'192, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (), (scan_rows, scan_partitions, delta_rows, index_step))

@@ -103,8 +103,8 @@ bool CommandRouter::superseded(const Call& call) const {
 }
 
 void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
-  // The sequencer moves the command back into `*kept` when it is done with it, for a retry. `call` may have
-  // timed out and been destroyed by then, so the callback keeps that object alive.
+  // The sequencer takes the command, and later moves it back into `*kept` so that it can be retried. `call`
+  // may have timed out and been destroyed by then, so the callback shares ownership of `*kept`.
   auto done = [this, sequence, kept = call.command](RequestResult<machine::Outcome> result) {
     if (!result && result.error().code == ErrorCode::not_leader)
       return on_failed_attempt(sequence, result.error());
@@ -124,9 +124,9 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
       if (batch.times && machine::detail::data_version(context_.store.read()) < machine::kKafkaStorageVersion)
         batch.times.reset();
 
-  // Below data version kKvWriterVersion, the leader may be too old to know the `by_broker` flag of a KV
-  // command, so the flag is not sent. It is restored after the encoding, because a retry may run on this
-  // node.
+  // Until the cluster's data version reaches kKvWriterVersion, the leader may be too old to decode the flag
+  // that marks a KV command as the broker's own (`by_broker`). So clear the flag while encoding, and then
+  // restore it, because a retry may run on this node.
   auto* kv = std::get_if<machine::KvCommand>(&call.command->body);
   const bool hides_mark = kv != nullptr && kv->by_broker &&
                           machine::detail::data_version(context_.store.read()) < machine::kKvWriterVersion;
@@ -259,9 +259,9 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
 
   const auto status = sequencer_.cluster()->status();
   using enum replica::Problem;
-  // This node's problems listed here last long or need the operator, so commands fail at once instead of
-  // waiting for a leader. Other problems can end at any moment, such as when another node starts, so commands
-  // keep waiting.
+  // No leader is known. If this node has a problem that lasts long or needs the operator, fail commands at
+  // once. Other problems can end at any moment, such as when another node starts, so commands keep waiting
+  // for a leader.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
       status.problem == other_cluster || status.problem == disk_full)
     return RequestError{ErrorCode::no_leader, status.problem_text};

@@ -14,10 +14,10 @@
 namespace queen::broker {
 namespace {
 
-// What this node's store says about the first message of an offset range that the planner has asked to have
-// read from disk.
+// When planning an ack needs a range of messages read from disk, this says what this node still retains of
+// the range's first message.
 struct LookupStart {
-  // The message is below the partition's txns_start, so deduplication no longer keeps its transaction id.
+  // The message is so old that deduplication no longer keeps its transaction id (it is below txns_start).
   bool forgotten = false;
   bool readable = false;  // the message can be read from the log or the lake even if no lease keeps it
 };
@@ -30,9 +30,9 @@ LookupStart lookup_start(const store::SharedStore& store, const machine::ColdRea
           .readable = lookup.from >= store::first_readable(view, *partition)};
 }
 
-// Returns whether the ack may create dead letters while the leader may be of release 0.2. Such a leader never
-// asks for copies of the messages. It expects an ack to bring them whenever it brings the ids of messages
-// from the lake.
+// Returns whether the ack must be sent with copies of its messages for dead letters, although none were asked
+// for. That is so if it may create dead letters and the leader may run release 0.2, which never asks: it
+// expects the copies whenever an ack brings the ids of messages from the lake.
 bool leader_may_expect_copies(const store::SharedStore& store, const machine::AckCommand& ack) {
   return std::ranges::any_of(ack.items, &machine::AckItem::may_dead_letter) &&
          machine::detail::data_version(store.read()) < machine::kRequestedCopiesVersion;
@@ -113,9 +113,9 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
   const query::ColdLog log(context.logs, context.settings.bounds.reads);
   DeadLetterCopies copies(context, ack);
   for (const machine::ColdRead& lookup : std::exchange(lookups, {})) {
-    // A range whose transaction ids this node still keeps is left to the caller, unless the planner needs
-    // copies of its messages for dead letters. The leader may be ahead of this node, and have dropped those
-    // ids already.
+    // Handle here only the offset ranges whose transaction ids this node has dropped, or whose messages must
+    // be copied into dead letters; the caller reads the others. Copies may be asked for even if this node
+    // still has the ids, because the leader may be ahead and have dropped them.
     const LookupStart start = lookup_start(context.store, lookup);
     if (!start.forgotten && !lookup.wants_copies()) {
       lookups.push_back(lookup);
@@ -126,9 +126,9 @@ RequestResult<void> read_pinned(const ReplicaContext& context, machine::AckComma
     if (!in_log) return RequestError{ErrorCode::internal, in_log.error().what};
     if (lookup.wants_copies()) ack.cold.set_copied(lookup);
     if (!*in_log) {
-      // The log lacks the messages, so leave the range to be read from the lake. If the queue is no longer
-      // read from the lake, tell the planner that the messages are gone and cannot be copied into dead
-      // letters.
+      // The log lacks the messages, so leave them for the caller to read from the lake (the queue's table in
+      // S3). If they cannot be read there either, note in the ack that they are gone and cannot be copied
+      // into dead letters.
       if (lookup.wants_copies() && !start.readable) ack.cold.set_history_start(lookup.pid, lookup.to + 1);
       lookups.push_back(lookup);
       continue;

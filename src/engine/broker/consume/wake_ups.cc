@@ -5,8 +5,8 @@
 namespace queen::broker {
 namespace {
 
-// Turns the effects of an applied entry into wake-ups for waiting readers. The effects that it ignores cannot
-// make a message available to a pop of a single partition or to a fetch.
+// Finds the waiting fetches and single-partition pops to wake after a log entry is applied, by visiting the
+// entry's state changes. It ignores the kinds of change that cannot make a message available to them.
 class WakeUpFinder {
  public:
   WakeUpFinder(const store::View& view, WakeUps& out) : view_(view), out_(out) {}

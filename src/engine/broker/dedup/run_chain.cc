@@ -97,8 +97,8 @@ void RunChain::open() {
     if (!file.name.ends_with(".ids")) continue;
     auto run = IdRun::open(context_.disk, directory_ + "/" + file.name);
     if (!run) Logger(context_.log).warn("dedup_run_dropped", {{"reason", run.error().what}});
-    // Ignore an index file that reaches beyond the last applied entry. It describes appends that this data
-    // directory no longer has.
+    // Ignore a file of the deduplication index that covers times after the last applied log entry. It lists
+    // pushes that this data directory no longer has.
     if (run && (*run)->info().until_us <= applied_us + 1) found.push_back(std::move(*run));
   }
 
@@ -225,9 +225,9 @@ void RunChain::remove_unused_files() {
 }
 
 IdCutoffs id_cutoffs(const ReplicaContext& context) {
-  // Each queue's cutoff is the time minus its deduplication window, and the time must be read first. If a
-  // window is enlarged during the scan, a later time minus the old window would drop transaction ids that are
-  // still needed.
+  // A queue's transaction ids may be dropped once they are older than its deduplication window. Read the time
+  // before the windows: if a window is enlarged during the scan, a later time minus the old window would drop
+  // ids that are still needed.
   const std::int64_t now_us = machine::safe_time_us(context.store.read());
   IdCutoffs out;
   query::each_row(

@@ -63,24 +63,25 @@ class RetentionSchedule {
   RetentionSchedule(const store::SharedStore& store, const RetentionSettings& settings)
       : store_(store), settings_(settings) {}
 
-  // Starts a retention scan (a round), in which the partitions and queues in `breaches` are due at once. This
-  // function and next_due() take the store's read lock, for a batch of rows at a time.
+  // Starts a retention scan. It includes the partitions and queues in `breaches`, which may have exceeded a
+  // limit of count or size, whatever their due time. This function and next_due() take the store's read lock,
+  // for a batch of rows at a time.
   void begin_round(std::int64_t now_us, LimitBreaches::Taken breaches);
   // Returns the next partitions that the current retention scan must examine, because they are due or new, in
   // id order. Fewer than `count` means that the scan is complete. A partition is returned in every scan until
   // postpone() is called for it.
   std::vector<Pid> next_due(std::int64_t now_us, std::size_t count);
 
-  // Sets when retention next examines a partition in which it found nothing to remove, or forgets a deleted
-  // one. A partition that only waits for a consumer or a sink stays due. `hashes_at` is the timestamp of the
-  // oldest batch that still has deduplication hashes (at txns_start), if its row has left the store and the
-  // caller knows it.
+  // Schedules the next retention check of a partition that had nothing to remove, or forgets the partition if
+  // it was deleted. One that only waits for a consumer or a sink stays due.
+  // `hashes_at` is the time of the oldest push that still has deduplication hashes. Pass it if it is known
+  // and the store no longer has that push's row.
   void postpone(const store::View& view, Pid pid, std::int64_t now_us,
                 std::optional<std::int64_t> hashes_at = std::nullopt);
 
  private:
-  // The lowest ages at which a queue's options let retention remove messages, deduplication hashes, and the
-  // store's rows of appended batches.
+  // How old data must be before a queue's options let retention remove it: messages, deduplication hashes,
+  // and the store's metadata row for each push.
   struct Lifetimes {
     std::optional<std::int64_t> messages_us;
     std::int64_t hashes_us = 0, rows_us = 0;
@@ -112,7 +113,7 @@ class RetentionSchedule {
   // Each queue's retention ages, as they were when the due times in `blocks_` were computed.
   std::map<store::QueueId, Lifetimes> queues_;
   Pid unseen_;  // Partitions with this id or a higher one have not yet been added to the schedule.
-  Pid next_;    // The partition id at which the current retention scan continues.
+  Pid next_;    // The current retention scan visits partitions in id order, and resumes at this id.
   // The highest `now_us` that postpone() was given. It reveals a clock that was set back.
   std::int64_t latest_us_ = 0;
 };

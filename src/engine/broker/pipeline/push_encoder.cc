@@ -186,9 +186,9 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
                                           .raw_bytes = static_cast<std::uint32_t>(batch.frames.size())};
   }
 
-  // If anything was compressed, move the results to a buffer of their own. Only the compressed size is
-  // counted as a log entry's memory, so the entry must not keep the buffer with the uncompressed messages
-  // alive.
+  // If any batch was compressed, copy the batches to a new buffer, so that the one with the uncompressed
+  // messages can be freed. The log entry would otherwise keep it alive, although only the compressed size
+  // counts as the entry's memory.
   if (buffer.rest().size() < room) repack_for_entry(batches);
 }
 

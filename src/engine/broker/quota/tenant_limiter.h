@@ -129,7 +129,8 @@ class TenantLimiter {
 
    private:
     void settle(bool spent);
-    std::shared_ptr<State> state_;  // null once the charge has been spent or refunded
+    // The limiter's state, in which this quota is reserved; null once the quota has been spent or refunded.
+    std::shared_ptr<State> state_;
     std::string tenant_;
     UsageDelta taken_;
   };

@@ -46,10 +46,10 @@ void advance(LogState& state, const Entry& entry) {
   }
 }
 
-// Collects the queues whose waiting pops must be woken after a log entry, now or later. For registered
-// groups, the store reports which queues have become poppable. It does not track unregistered groups, whose
-// pops name a partition, so the entry's own changes are examined too. That wakes such pops when they wait for
-// a rate or concurrency limit.
+// Collects the queues whose waiting pops must be woken after a log entry, now or later. The store reports
+// which queues have become poppable, but only for registered consumer groups. A pop that names a partition
+// may use an unregistered group and wait for a rate or concurrency limit, so the entry's own changes are
+// examined too.
 class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}
@@ -230,8 +230,8 @@ Result<Applied> apply_entry(store::Store& store, EntryIndex index, std::uint64_t
   if (index.value != *applied + 1)
     return apply_error(index, fmt::format("the last applied index is {}", *applied));
 
-  // Discard the checksums of rows written since the last log entry. Those rows are local to this node, and
-  // must stay out of the hash of writes that replicas compare.
+  // Replicas compare a running hash of the rows that log entries write. Rows written between two entries are
+  // local to this node, so discard their checksums before they enter that hash.
   store.take_write_sum();
   auto out = entry.commands.empty() ? apply_control(store, index, term, entry)
                                     : apply_commands(store, index, entry, crash_points);

@@ -18,13 +18,13 @@ struct AckItem {
   AckStatus status = AckStatus::completed;
   std::optional<std::string> error;
   Uuid dlq_id;  // the id for a dead letter of the message; generated for every item that is not `completed`
-  // A copy of the message for a dead letter. The broker adds it if the item may be dead-lettered and the
-  // message is below the partition's txns_start, where the log may drop its record.
+  // The message's id and payload, to be copied into a dead letter. The broker adds them if the ack may create
+  // one and the message is so old that the log may drop it (it is below txns_start).
   std::optional<Uuid> message_id;
   std::optional<Bytes> payload;
   // Set with the status `dlq` if the broker, not a consumer, gives up on a message that has used up its
-  // deliveries. A queue with OnExhausted::hold then blocks the partition instead of making a dead letter.
-  // Needs kPacedDeliveryVersion.
+  // delivery attempts. A queue with OnExhausted::hold then blocks the partition instead of making a dead
+  // letter. Requires the cluster data version kPacedDeliveryVersion.
   bool exhausted = false;
 
   bool may_dead_letter() const { return status == AckStatus::failed || status == AckStatus::dlq; }
@@ -39,10 +39,12 @@ struct AckCommand {
   static constexpr std::size_t kOriginalFields = 3;
   std::string group{kQueueMode};
   std::vector<AckItem> items;
-  ColdData cold;  // data that the broker has read from disk because an earlier outcome asked for it
-  // Set if the acked messages come from a Kafka share group's pop with a delivery_limit. The queue's
-  // retryLimit is then ignored if it has its default value. With any other retryLimit, a message that exceeds
-  // it always becomes a dead letter. Needs kKafkaStorageVersion.
+  // Planning cannot read the disk. If it asks for data, the broker reads it and resubmits the command with it
+  // here.
+  ColdData cold;
+  // Set if the acked messages come from a Kafka share group that has its own limit on delivery attempts. That
+  // limit replaces the queue's retryLimit if the latter has its default value; otherwise a message that
+  // exceeds retryLimit always becomes a dead letter. Requires the cluster data version kKafkaStorageVersion.
   bool delivery_limited = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }

@@ -42,7 +42,8 @@ struct UnblockCommand {
     Pid pid;
     std::int64_t offset = 0;
     std::string transaction_id;
-    // `id` and `payload` are set if the message was read from the lake, so that its dead letter needs a copy.
+    // `id` and `payload` are set only if the message was read from the lake. Its dead letter cannot refer to
+    // the log then, and stores this copy.
     std::optional<Uuid> id = {};
     Bytes payload = {};
   };
@@ -55,7 +56,9 @@ struct UnblockCommand {
   std::optional<Uuid> lease_id = {};
   std::string error = {};  // the dead letter's error text; by default the message's last error
   std::optional<Message> message = {};
-  ColdData cold = {};  // data that the broker has read from disk because an earlier outcome asked for it
+  // Planning cannot read the disk. If it asks for data, the broker reads it and resubmits the command with it
+  // here.
+  ColdData cold = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
   std::uint64_t estimated_bytes() const {
@@ -76,7 +79,8 @@ struct UnblockOutcome {
   std::int64_t offset = -1;  // the message that was skipped or dead-lettered; -1 for Action::release
   std::optional<Uuid> dlq_id = {};
   bool needs_message = false;  // nothing changed; resubmit with the message at `offset`
-  // Data to read from disk before resubmitting; if any, nothing changed.
+  // If not empty, the command changed nothing: the broker must read this data from disk and resubmit the
+  // command with it.
   std::vector<ColdRead> cold_reads = {};
 };
 BOOST_DESCRIBE_STRUCT(UnblockOutcome, (), (pid, changed, offset, dlq_id, needs_message, cold_reads))

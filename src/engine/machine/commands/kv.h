@@ -33,9 +33,9 @@ struct KvCommand {
   static constexpr std::size_t kOriginalFields = 1;
   using Outcome = struct KvOutcome;
   std::vector<KvOp> ops;
-  // Set if the broker itself has made these operations, which add a bounded number of rows. Only then are
-  // writes to system namespaces exempt from the disk and memory limits; see
-  // machine/model/system_namespaces.h.
+  // Set if the operations come from the broker itself, such as from its sink, and not from a client. Only
+  // then are writes to system namespaces exempt from the disk and memory limits, which is safe because the
+  // broker adds a bounded number of rows. See machine/model/system_namespaces.h.
   bool by_broker = false;
 
   void check(CommandRules& rules) const;
@@ -69,7 +69,7 @@ BOOST_DESCRIBE_STRUCT(KvOpOutcome, (), (applied, reason, row, rows, missing, tru
 struct KvOutcome {
   static constexpr std::size_t kOutcomeId = 5;
   std::vector<KvOpOutcome> ops;  // one for each operation, in request order; empty if failed_index is set
-  // The `required` operation that failed; if set, nothing was written.
+  // If an operation that is marked `required` has failed, its index. The command has then written nothing.
   std::optional<std::uint32_t> failed_index;
   std::string failed_reason;
   std::optional<KvFound> failed_row;

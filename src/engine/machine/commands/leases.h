@@ -5,8 +5,8 @@
 
 namespace queen::machine {
 
-// Releases, shortens or commits the leases that a pop has taken, depending on which of their messages the
-// broker could deliver.
+// Follows a pop, once the broker has read the leased messages. It releases or shortens the leases whose
+// messages could not all be delivered and, if the pop needs no ack, commits the delivered messages.
 struct ReleaseCommand {
   static constexpr std::size_t kCommandId = 2;
   using Outcome = struct ReleaseOutcome;
@@ -22,8 +22,8 @@ struct ReleaseCommand {
   // The leased partitions that were delivered only in part, because a later message was unreadable. Their
   // lease is shortened to the delivered messages.
   std::vector<End> truncated;
-  // The partitions to commit for a pop with commit_on_delivery. They are committed only after their messages
-  // were read, so that a crash in between redelivers the messages instead of skipping them.
+  // For a pop that needs no ack (commit_on_delivery), the offset to commit in each partition. The commit
+  // follows the read of the messages, so that a crash in between redelivers them instead of skipping them.
   std::vector<End> settled;
 
   void check(CommandRules& rules) const;
@@ -37,7 +37,8 @@ BOOST_DESCRIBE_STRUCT(ReleaseCommand, (), (group, lease_id, pids, truncated, set
 
 struct ReleaseOutcome {
   static constexpr std::size_t kOutcomeId = 15;
-  std::vector<Pid> lost;  // partitions of ReleaseCommand::settled left uncommitted because the lease was lost
+  // The partitions whose delivered messages could not be committed, because the lease was lost.
+  std::vector<Pid> lost;
 };
 BOOST_DESCRIBE_STRUCT(ReleaseOutcome, (), (lost))
 
@@ -46,7 +47,7 @@ struct RenewCommand {
   static constexpr std::size_t kCommandId = 19;
   using Outcome = struct RenewOutcome;
   static constexpr std::size_t kOriginalFields = 2;
-  // Partitions assumed per lease id, for estimated_bytes().
+  // How many partitions estimated_bytes() assumes that the lease covers, if the command lists none.
   static constexpr std::uint64_t kPartitionsMax = 64;
   std::string lease_id;        // unparsed, as the client sent it
   std::int64_t seconds = 60;   // the leases last at least this long from now; 1..2^31-1

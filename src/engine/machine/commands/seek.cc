@@ -25,9 +25,9 @@ std::vector<Pid> targets(const Cycle& cycle, const Command& command, const SeekC
 }
 
 // Estimates how many cursors a seek of a whole queue has yet to create, for the check that they fit in
-// memory. Partitions created since the seek began (ids from `pid_end` on) need none, and are all assumed to
-// be in this queue. So the estimate is never too high, and the check never refuses a seek that only moves
-// existing cursors.
+// memory. The seek skips partitions created since it began (ids from `pid_end` on), and all of those are
+// subtracted, whatever their queue. The estimate is thus never too high, so a seek that only moves existing
+// cursors is never refused.
 std::int64_t missing_cursors(const Cycle& cycle, const Command& command, const SeekCommand& seek,
                              std::uint64_t pid_end) {
   const store::QueueId queue = cycle.view.find_queue(command.tenant, seek.queue)->id;
@@ -64,9 +64,9 @@ bool register_share_group(Cycle& cycle, const Command& command, const SeekComman
   return register_group(cycle, {command.tenant, seek.queue, seek.group, std::move(row)});
 }
 
-// Returns the cursor's new committed offset if the seek is to one of the partition's compacted records (its
-// base), or else nullopt. Only a Kafka consumer group can read those. A seek to a time among them fails,
-// because the planner does not know the times of single records.
+// Handles a seek into the compacted part of a partition, which only Kafka consumer groups can read. Returns
+// the cursor's new committed offset, or nullopt if the target is elsewhere. A seek to a time inside that part
+// fails, because the times of its single records are not in memory.
 RequestResult<std::optional<std::int64_t>> seek_in_base(const Cycle& cycle, const SeekCommand& seek, Pid pid,
                                                         const store::Partition& partition) {
   const std::optional<std::int64_t> elsewhere;
@@ -171,10 +171,11 @@ SubscribeOutcome plan(Cycle& cycle, const Command& command, const SubscribeComma
     row.mode = store::GroupMode::timestamp;
     row.subscription_ts = subscribe.from_us;
     if (row == *registered) continue;
-    // Apply keeps the stored log position of the group's registration, so the effect need not carry it.
+    // Clear the log position at which the group was registered. Applying the update keeps the stored
+    // position, so the log entry need not carry it.
     row.reg_index = row.reg_effect = 0;
-    // Applying the GroupUpsert rebuilds the group's index of partitions with messages to deliver, which can
-    // take all the indexing work that one entry may do (index_step()). So a command changes only one queue.
+    // Update only one queue per command, and tell the caller where to resume. The update rebuilds the group's
+    // index of poppable partitions, which can take all the indexing work that one log entry may do.
     if (i + 1 < queues.size()) out.resume_from = queues[i + 1];
     cycle.emit(GroupUpsert{command.tenant, std::move(queues[i]), subscribe.group, std::move(row)});
     break;

@@ -108,7 +108,8 @@ struct StreamsClaimOutcome {
     claimed,
     busy,     // the partition is leased, paused or blocked, or the group is at its maxConcurrency
     backlog,  // the group has not consumed all of the partition's messages
-    missing,  // not a partition of the query's source queue, or an empty one that the group never read
+    // The partition is not in the query's source queue, or it is empty and the group has no cursor in it.
+    missing,
   };
   struct Partition {
     Pid pid;

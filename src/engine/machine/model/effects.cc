@@ -97,7 +97,8 @@ struct EffectFormat {
   template <class T>
     requires wire::Is<T, GarbageAdd> || wire::Is<T, DeleteChunk>
   static void layout(auto& io, T& effect) {
-    // A byte of the on-disk format that gives the scope of the deletion; always 0, for a queue.
+    // The on-disk format has a byte for the kind of object that is being deleted. It is always 0, which means
+    // a queue.
     io.constant(std::uint8_t{0});
     io.fields(effect);
   }
@@ -276,7 +277,8 @@ Status read_command(EntryReader& in, std::uint32_t data_version, Commands comman
   return {};
 }
 
-// An effect of a supported kind and version whose body is not decoded yet.
+// One state change (effect) of a log entry. Its kind and version are known to be supported, but its body is
+// not decoded yet.
 struct EffectBytes {
   std::uint16_t kind = 0, version = 0;
   BytesView body;

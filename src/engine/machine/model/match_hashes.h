@@ -19,7 +19,8 @@ namespace queen::machine {
 template <class Offset>
 void match_hashes(std::span<std::optional<Offset>> offsets, const auto& hash_of, const auto& each_message) {
   struct Wanted {
-    std::vector<std::size_t> positions;  // the indexes in `offsets` that ask for this hash, ascending
+    // The elements of `offsets` that await a message with this hash, as ascending indexes.
+    std::vector<std::size_t> positions;
     std::size_t next = 0;
   };
   std::unordered_map<Hash128, Wanted, TableHash> wanted;

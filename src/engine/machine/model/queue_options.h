@@ -27,8 +27,8 @@ struct QueueOption {
   // The section of the dashboard that shows the option. Options in the category Retention can delete
   // messages.
   std::string_view category;
-  // The command-line flag of queenctl that sets the option. Empty if the option exists only for
-  // compatibility, as is `category`.
+  // The command-line flag of queenctl that sets the option. Both `flag` and `category` are empty if the
+  // option exists only for compatibility.
   std::string_view flag;
   std::string_view help;  // the option's help text, without the unit or a full stop
   Unit unit = Unit::none;
@@ -37,9 +37,10 @@ struct QueueOption {
   // The data version that the cluster must have before the option can be set to anything but its default.
   std::uint32_t data_version = kDataVersionMin;
   std::string_view topic_config = {};  // the option's name as a Kafka topic config, if it has one
-  // The member of the queue's row that stores the option's value, without effect, while the cluster is below
-  // `data_version`. Earlier releases accepted the option and ignored it, so clients that send it must not
-  // fail during an upgrade.
+  // If set, the field of the queue's row that takes the option's value while the cluster is too old to
+  // support the option (below `data_version`). The value has no effect there. It is not refused, because
+  // earlier releases accepted and ignored the option, and clients that send it must not fail during an
+  // upgrade.
   std::int32_t Row::* inactive = nullptr;
   bool has_effect = true;
 

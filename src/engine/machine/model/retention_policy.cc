@@ -15,9 +15,9 @@ using namespace detail;
 
 namespace {
 
-// Where retention waits for a sink, a message that the sink has committed is still kept until it has this
-// age, for late readers. The age is measured from now. If it were measured from the sink's committed time,
-// which advances only after a push, a full disk that refuses pushes would never be freed.
+// In a queue whose retention waits for a sink, the minimum age at which a message is removed, even if the
+// sink has copied it. This leaves time for late readers. The age is measured from now, not from the sink's
+// progress: that advances only after a push, so a full disk that refuses pushes would never be freed.
 constexpr std::int64_t kHoldBackUs = 60 * kSecondUs;
 constexpr std::int64_t kHoldSecondsMin = 60;
 constexpr std::int64_t kHoldSecondsDefault = 604'800;

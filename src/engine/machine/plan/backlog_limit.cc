@@ -27,9 +27,10 @@ std::optional<RequestError> BacklogLimit::check() const {
   for (const Before& before : queues_) {
     const std::int64_t added = view_.counters(before.queue).pushed - before.pushed;
     store::BoundedBacklog after = store::bounded_backlog(view_, before.queue).value();
-    // Registering a consumer group starts a recount of the queue's backlog, during which pushes are refused.
-    // A transaction that both registers and pushes would thus be refused and undone on every retry. So ignore
-    // a recount that this command has started, and use the earlier backlog plus the pushed messages.
+    // Pushes are refused while the queue's backlog is being recounted, and registering a consumer group
+    // starts a recount. A transaction that both registers and pushes could thus never succeed. So if this
+    // command started the recount, ignore it, and take the backlog to be the earlier one plus the pushed
+    // messages.
     if (after.counting) after.messages = std::max(after.messages, before.backlog + added);
     after.counting = before.counting;
     if (added == 0 || (!after.counting && after.messages <= std::max(after.max_size, before.backlog)))

@@ -23,7 +23,7 @@ struct Prefetcher {
     if (queue == nullptr) return;
 
     const auto batches = std::span(push.batches).first(std::min(push.batches.size(), kPrefetchedMax));
-    // Another core has written the batches, so they are not in this core's cache.
+    // Prefetch the push's batches too: another core has written them, so they are not in this core's cache.
     prefetch_bytes(batches.data(), batches.size_bytes());
     SmallVector<std::string_view, kPrefetchedMax> names;
     for (const PushBatch& batch : batches) {

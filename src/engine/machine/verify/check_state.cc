@@ -131,7 +131,7 @@ class StateCheck {
     if (!holds) report(what);
   }
 
-  // Returns whether the row of the index table under the key `at` points to the row being checked.
+  // Returns whether the secondary index `index` maps the key `at` to the key of the row being checked.
   template <class Index>
   bool refers_here(const Index& index, const store::KeyOf<typename Index::KeyType>& at) const {
     return index.find(view_, at) == index.encode(key_);
@@ -278,8 +278,8 @@ class StateCheck {
     });
   }
 
-  // Checks that each partition's appends (one row per push) cover its offsets without gaps, from rows_start
-  // to last_offset.
+  // Checks that each partition's append rows, one per push, cover its offsets without gaps: from the first
+  // that has not been evicted (rows_start) to the last.
   void append_rows() {
     std::optional<Pid> pid;
     std::optional<store::PartitionRow> row;
@@ -293,7 +293,8 @@ class StateCheck {
         pid = name->pid;
         row = is_garbage(*pid) ? std::nullopt : store::named_partition(view_, *pid);
         if (!row && !is_garbage(*pid)) report("its partition does not exist");
-        // A partition's first append row must cover the offset rows_start, but may begin below it.
+        // The store must describe every push from the offset rows_start on. So a partition's first row may
+        // begin below that offset, but not above it.
         if (row && name->base_offset > row->rows_start)
           report(fmt::format("append rows begin here, rows_start is {}", row->rows_start));
         next = name->base_offset;

@@ -53,8 +53,9 @@ struct LakeRun {
   TimeSpan times;
 };
 
-// Identifies a Parquet row group of the lake, by file and index. If `file` is empty or has been rewritten
-// since, it means the row group that holds the records of `partition` at `ts_us`.
+// A position in a scan of the queue's table in S3: the Parquet row group number `group` of `file`. If `file`
+// is empty or has been rewritten since, the position is the row group that holds the records of `partition`
+// at `ts_us`.
 struct LakePosition {
   std::int64_t ts_us = 0;
   std::string partition = {}, file = {};

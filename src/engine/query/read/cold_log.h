@@ -40,12 +40,13 @@ class ColdLog {
   explicit ColdLog(qlog::QueueLogs& logs, const Bounds& bounds = kDefaultBounds)
       : logs_(logs), bounds_(bounds) {}
 
-  // Looks up appends in the log, and adds the results to `facts`. A corrupt append is added without its
-  // transaction id hashes; the error is reported when its messages are read. Errors: full (over
-  // kMessagesMax), corrupt (an index), unavailable.
+  // Reads from the log the metadata of the pushes in the offset ranges `lookups`, and adds it to `facts`. A
+  // corrupt push is added without its transaction id hashes; the error is reported when its messages are
+  // read. Errors: full (over kMessagesMax messages), corrupt (an index), unavailable.
   Status read(std::span<const machine::ColdRead> lookups, machine::ColdData& facts) const;
 
-  // Returns whether the log has a record for every offset of the lookup. Errors: corrupt, unavailable.
+  // Returns whether the log still has every message in the offset range `lookup`. Errors: corrupt,
+  // unavailable.
   Result<bool> has_all(const machine::ColdRead& lookup) const;
 
   // Searches the log for the acked transaction ids that were not found in memory, and updates `outcome` for

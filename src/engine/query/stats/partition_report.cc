@@ -24,8 +24,8 @@ struct GroupReporter {
     return out;
   }
 
-  // Returns the first message that the group has not settled. Redriven messages are delivered before others,
-  // unless the group has a live lease on other messages.
+  // Returns the message that the consumer group is processing or will get next, if any. Dead letters that
+  // were returned to the group (redriven) come first, unless the group has a live lease on other messages.
   std::optional<GroupReport::Head> head_of(const CursorState& cursor, bool conflating) const {
     if (cursor.lease_expires && cursor.on_redriven)
       return GroupReport::Head{.offset = cursor.leased_from, .redriven = true};
@@ -124,8 +124,8 @@ RequestResult<PartitionReport> report_rows(const store::SharedStore& store, Cloc
   const CursorStates& cursors = reader.read(view, *pid, out.row, out.now_us);
   out.stats = message_stats(out.row, cursors);
 
-  // A registered group that is not among `cursors` has nothing to read in the partition, and is shown at the
-  // partition's end.
+  // Report every consumer group of the queue. One for which read() returned no cursor has nothing to read in
+  // the partition, and is shown at the partition's end.
   std::map<std::string_view, CursorState> groups;
   for (const CursorState& cursor : cursors) groups.emplace(cursor.group.view(), cursor);
   for (const auto& one : reader.registered())
@@ -158,8 +158,8 @@ RequestResult<PartitionReport> report_partition(const Reader& reader, Clock& clo
     Messages read = reader.range(out->pid, store::queue_hash(query.tenant, query.queue), offset, offset, 1);
     if (read.messages.empty()) read = reader.redriven_copies(out->pid, group.name, offset, offset, 1);
     if (read.messages.empty()) {
-      // The message could not be read. That is not damage if retention has removed it since the cursors were
-      // read.
+      // The group's next message could not be read. Report it as unreadable only if it should still exist,
+      // because retention may have removed it since the cursors were read.
       const bool kept = group.head->redriven || reader.retains(out->pid, group.head->offset);
       if (kept && group.state > DeliveryState::unreadable) group.state = DeliveryState::unreadable;
       continue;

@@ -34,12 +34,12 @@ class Leadership {
 
   // Passes the queued proposals and read confirmations to Consensus. Call it before every Consensus::flush().
   void submit();
-  // Notices when this node gains or loses leadership, and begins to accept proposals (an epoch) once
-  // `applied` has reached the end of the log. Call it after every Consensus::flush(). Returns true if this
-  // node has just been elected.
+  // Notices when this node gains or loses leadership. A leader begins to accept proposals once it has applied
+  // its whole log, that is, when `applied` is the last index. Call it after every Consensus::flush(). Returns
+  // true if this node has just been elected.
   bool update(EntryIndex applied);
-  // Stops accepting proposals, and returns the index of the next entry. Proposals are accepted again, in a
-  // new epoch, once the whole log is applied.
+  // Stops accepting proposals until the whole log is applied, and returns the index of the next entry. Each
+  // period in which proposals are accepted is an epoch.
   EntryIndex end_epoch();
   bool proposing() const {
     const MutexLock lock(mutex_);

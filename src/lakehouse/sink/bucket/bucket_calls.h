@@ -58,7 +58,8 @@ Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(Q
                                                                                Lease& lease,
                                                                                std::string prefix);
 
-// With `yes`, a task that has been asked to stop does not even send the first attempt at a request.
+// Whether a read of the bucket is skipped if its task has already been asked to stop. With `no`, the first
+// attempt is still sent.
 enum class Interruptible : bool { no, yes };
 // get_object() returns the content of an object in the bucket, and head_object() its size in bytes. Both
 // return nullopt if the key is absent.
@@ -77,7 +78,8 @@ enum class IfExists : std::uint8_t {
   // Refreshes the queue's lease, to prove that no later owner wrote the existing object, and then overwrites
   // it.
   overwrite_as_owner,
-  end_run,  // Stops work on the queue, so that the next recovery finds the existing object.
+  // If the key exists, stops work on the queue. Recovery then finds the object that an earlier attempt wrote.
+  end_run,
 };
 // Uploads an object, sending requests only while this node's lease on the queue is valid. A request to stop
 // the task ends an upload of table maintenance, but not one of new records.

@@ -10,8 +10,8 @@
 namespace queen::sink {
 namespace {
 
-// Returns the queue's place in the bucket, with the key prefix under which its last committed window was
-// written.
+// Returns where in the bucket the sink wrote its last commit of the queue. The key prefix is taken from that
+// commit, because the configured prefix may have changed since.
 LakePath last_window_path(const QueueContext& context, const Committed& pointer) {
   LakePath path = context.path;
   path.prefix = pointer.manifest.substr(0, pointer.manifest.rfind("/_queen/"));
@@ -34,7 +34,8 @@ std::string bucket_of_intent(std::string_view json) {
   return intent ? intent->details.bucket : "";
 }
 
-// Returns whether the bucket has no window manifest of the queue at `path`; false if it cannot be listed.
+// Returns true if the sink has written no commit of the queue at `path`, as shown by an empty folder of
+// manifests. Returns false if the bucket cannot be listed.
 Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& lease, const LakePath& path) {
   const std::string key = manifest_key(path, 1), folder = key.substr(0, key.rfind('/') + 1);
   bool empty = true;
@@ -120,8 +121,9 @@ Task<std::optional<RunStop>> check_bucket_not_behind(QueueContext& context, Leas
   const auto intent = co_await context.sink.calls.kv_one(kv_get(intent_key(unit.sink, context.queue)));
   if (!intent) co_return RunStop{QueueState::fenced, format_error("kv intent", intent.error())};
   const std::string earlier = intent->row ? bucket_of_intent(intent->row->value) : "";
-  // If the lake is a local directory (a path that starts with `/`), a change of path does not count as a new
-  // bucket. bind_directory() accepts the new directory only if it has the id of the old one, so it is a copy.
+  // A lake may be a local directory (a path that starts with `/`). A change from one such path to another is
+  // not a change of bucket: bind_directory() has checked that the new directory has the old one's id, so it
+  // is a copy.
   const bool copied_directory = earlier.starts_with('/') && unit.bucket.starts_with('/');
   if (earlier.empty() || earlier == unit.bucket || copied_directory) co_return bucket_behind(location);
 
@@ -143,9 +145,9 @@ Task<std::optional<RunStop>> check_before_commit(QueueContext& context, Lease& l
   if (!missing) co_return missing.error();
   if (missing->empty()) co_return std::nullopt;
 
-  // An object that this node has just uploaded is gone. Another node may have taken over the queue, committed
-  // the window and merged its files. So the queue is marked as failed only if this node still holds its
-  // lease.
+  // An object that this node has just uploaded is gone. That is expected if another node has taken over the
+  // queue, committed the object and merged it into a larger file. So mark the queue as failed only if this
+  // node still holds the queue's lease.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return RunStop{QueueState::failed, fmt::format("{} was removed or replaced before its window was "

@@ -37,20 +37,22 @@ namespace queen::sink {
 
 struct Restored {
   RestorePoint point;
-  // Where copying begins if nothing is committed yet: `latest` or `earliest`. The setting `new_queues` has
-  // been resolved to one of them.
+  // Whether the sink starts at the queue's `latest` or `earliest` message if it has committed nothing yet.
+  // The third value of the setting, `new_queues`, has already been resolved to one of these.
   StartFrom start = StartFrom::latest;
-  std::uint64_t committed_version = 0;  // version of the KV row of the last commit; 0 if absent
+  // Version of the KV row that records the sink's last commit of the queue; 0 if there is no such row.
+  std::uint64_t committed_version = 0;
   std::uint64_t intent_version = 0;  // version of the KV row that announces an upload, even if it is corrupt
-  // A partition created from this time on belongs in the lake from offset 0. Log time, µs.
+  // The sink must copy every partition that is created from this time on in full, from offset 0. In µs, on
+  // the clock that stamps log entries.
   std::int64_t mirrored_since = INT64_MAX;
-  // The log time, in µs, at which QUEEN_S3_START=latest began the queue, even if the setting has changed
-  // since.
+  // If the sink began with QUEEN_S3_START=latest, the message timestamp, in µs, from which it copies the
+  // queue. It stays in force if the setting changes.
   std::optional<std::int64_t> chosen_start;
   std::optional<Baseline> baseline;
   LossCount lost;
   std::uint64_t skipped = 0;  // stored number of records that were skipped as older than the sink's start
-  // A commit of table maintenance that was announced but not finished.
+  // A maintenance commit to the Iceberg table that the sink announced in a KV row but did not finish.
   std::optional<MaintenanceIntent> maintenance;
 };
 
@@ -63,10 +65,10 @@ std::string baseline_pages_prefix(const QueueContext& context);
 // written.
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
 
-// Returns the key of a data object of window number `k` or later, or of the marker that shows that
-// maintenance has deleted one. Returns an empty key if there is none, or if the bucket cannot be listed. Such
-// a window starts at or after the time `t_end`, and keys sort by day, hour and window, so one request usually
-// suffices, whatever QUEEN_S3_ALIGN was.
+// Looks in the bucket for data of the sink's window (its unit of commit) number `k` or later. Returns the key
+// of a data object, or of the marker left when maintenance deleted one. The key is empty if there is none, or
+// if the bucket cannot be listed. Such data starts at or after the time `t_end`, and keys sort by day, hour
+// and window, so one request usually suffices, whatever QUEEN_S3_ALIGN was.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end);
 
@@ -82,9 +84,9 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
 Task<tl::expected<std::optional<Manifest>, RunStop>> find_finished(QueueContext& context, Lease& lease,
                                                                    const Committed& pointer, Intent intent);
 
-// Warns, once per queue task, if the keys of the last committed window have an `hour=` folder and
-// QUEEN_S3_ALIGN now omits it, or the reverse, because readers would see two partitioning schemes. Read
-// errors are ignored.
+// Warns if QUEEN_S3_ALIGN has added or removed the `hour=` folder in object keys since the sink's last
+// commit, because readers would see two partitioning schemes. Warns once per queue task, and ignores read
+// errors.
 Task<void> warn_if_alignment_changed(QueueContext& context, Committed last);
 
 }  // namespace queen::sink

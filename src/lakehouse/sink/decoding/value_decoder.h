@@ -24,8 +24,8 @@ inline constexpr std::uint64_t kDecodedObjectGrowth = 3;
 
 class ValueDecoder {
  public:
-  // The allowance of decoded JSON bytes when existing files are rewritten. A rewrite works in steps and
-  // splits its output, so it needs no limit.
+  // Pass this as `credit` to lift the limit on the total size of decoded JSON. Rewrites of existing files do
+  // so, because they work in steps and split their output.
   static constexpr std::uint64_t kUnlimitedCredit = INT64_MAX;
 
   // `json_bytes_max` limits the decoded JSON of one value. `credit` is the initial allowance of JSON bytes

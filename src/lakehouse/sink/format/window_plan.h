@@ -13,20 +13,23 @@ namespace queen::sink {
 
 struct PlannedPartition {
   std::string name;
-  // In offset order. If the partition was deleted and recreated, the records of the older one come first.
+  // The partition's records to upload, in offset order. If it was deleted and recreated, the records of the
+  // older partition come first.
   RecordList records;
 };
 
 struct WindowPlan {
   WindowBounds bounds;
-  std::vector<PlannedPartition> partitions;  // sorted bytewise by name; each has records
-  // Offsets that were found to have left the log unread while this window's records were collected.
+  // The records to upload, by partition. Sorted bytewise by name, and without empty partitions.
+  std::vector<PlannedPartition> partitions;
+  // Offset ranges that were removed from the log before the sink could read them, as noticed while it
+  // collected these records.
   std::vector<LostRange> lost;
   std::uint64_t records = 0;
   std::uint64_t weight = 0;
 };
 
-// Returns the offset ranges of all records in a window that is ready for upload.
+// Returns the offset ranges, by partition, of the records that the sink is about to upload as one commit.
 inline OffsetRanges offsets_of(const WindowPlan& plan) {
   OffsetRanges out;
   for (const PlannedPartition& partition : plan.partitions)

@@ -7,8 +7,8 @@
 namespace queen::sink {
 
 Status ReadCache::admit(const TenantReads& tenant, std::uint64_t more) const {
-  // The memory limit for reads in progress is above the size of the cache, because the largest row group
-  // takes half of that size as it is stored, and half again when it is decoded.
+  // Reads in progress may use a quarter more memory than the cache size, `bytes_max`. Reading the largest
+  // allowed Parquet row group alone takes `bytes_max`: half for its stored bytes, half for its decoded form.
   const std::uint64_t limit = std::max<std::uint64_t>(bytes_max + bytes_max / 4, 32 * kMiB);
   const auto in_use = [this](const broker::HeldAccount& account) {
     return static_cast<std::uint64_t>(account.lake_bytes) - values.cost(account.tenant);

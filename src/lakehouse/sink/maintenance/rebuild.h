@@ -7,15 +7,16 @@
 
 namespace queen::sink {
 
-// Fails unless the manifests of the windows that are new in `draft` agree with the Iceberg table. A window's
-// manifest has no checksum, and a wrong one could make garbage collection delete a live file, or an erasure
-// skip one. The table's metadata files can be trusted, because they are named by their hashes.
+// Checks the sink's own manifests, which list the files of each commit, against the Iceberg table, for the
+// commits that are new in `draft`. They have no checksum, and a wrong one could make garbage collection
+// delete a live file, or an erasure skip one. The table's metadata files can be trusted, because they are
+// named by their hashes.
 Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& table);
 
-// Rebuilds the list of live files in `draft` and sets its operation to `repair`, if a part of the stored list
-// or a later window manifest is missing or corrupt, or contradicts the Iceberg table. It then takes the place
-// of Draft::open(); otherwise it changes nothing. `table` is as of the draft's commit. It downloads every
-// file whose entry is lost. An error changes nothing.
+// Repairs the sink's list of the table's live files, if a part of it or the manifest of a later commit is
+// missing, corrupt or contradicts the Iceberg table. It then fills `draft` in place of Draft::open(), sets
+// its operation to `repair`, and downloads every file whose list entry is lost. If nothing needs repair, or
+// on error, it changes nothing. `table` is as of the draft's commit.
 Task<JobResult<void>> rebuild_inventory(Draft& draft, const iceberg::Table& table);
 
 }  // namespace queen::sink

@@ -39,8 +39,8 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
 }
 
 void Merge::fill(lake::Record& record) {
-  // Passing an object size of 0 turns off the decoder's own limit on the output file's size. The merge does
-  // not need it, because it splits its output.
+  // Decode the record's binary value to JSON. Passing 0 as the output file's size so far turns off the
+  // decoder's limit on that size, which is not needed because the merge splits its output.
   const std::string_view json = decoder_->decode(record, 0);
   if (json.empty()) return;
   RecordDigest before, after;

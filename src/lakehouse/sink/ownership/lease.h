@@ -40,8 +40,9 @@ std::int64_t ttl_seconds_of(std::int64_t lease_ttl_us);
 std::int64_t refresh_interval_us(std::int64_t lease_ttl_us);
 // Returns a unique id for one claim of a KV row: 16 random lower-case hex digits.
 std::string make_incarnation(Random& random);
-// Deletes the lease or presence row at `key`, if it still has this node's claim id, `incarnation`. Retries
-// transient errors for ten seconds, then logs a warning and lets the row expire.
+// Deletes the KV row `key`, which holds a queue's lease or announces this node, if the row still has the id
+// `incarnation` that this node wrote to it. Retries transient errors for ten seconds, then logs a warning and
+// lets the row expire.
 Task<void> delete_own_row(BrokerCalls& calls, std::string key, std::string incarnation, Logger log);
 
 struct LeasePollResult {
@@ -68,8 +69,8 @@ class Lease {
 
   // Reads which node holds the queue's lease, without writing.
   Task<CallOutcome<LeasePollResult>> poll();
-  // Acquires the lease if it is free, or still held by an earlier claim of this same node, as after a
-  // restart.
+  // Acquires the lease on copying the queue. Succeeds if no node holds it, or if this same node still holds
+  // it from earlier, as after a restart.
   Task<CallOutcome<ClaimResult>> claim();
   // Extends the lease's TTL. Any non-retriable error marks the lease as lost.
   Task<CallOutcome<machine::Nothing>> refresh();

@@ -25,8 +25,8 @@ class Presence {
   // Refreshes the KV row that announces this node every third of its TTL, until stopped. Each refresh sets
   // `nodes` to the number of nodes that run this sink, including this one.
   Task<void> run(Interrupt& interrupt, std::size_t& nodes);
-  // While withdrawn, this node does not announce itself: its KV row is deleted at the next refresh, so that
-  // the other nodes share its queues.
+  // Withdraws this node from the sink's work, or returns it. The next refresh deletes the KV row that
+  // announces a withdrawn node, so that the other nodes take over its queues.
   void set_withdrawn(bool withdrawn) { withdrawn_ = withdrawn; }
   // Deletes the KV row that announces this node. Call it after run() has returned and every queue is
   // released.

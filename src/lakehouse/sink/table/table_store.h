@@ -13,8 +13,8 @@ namespace queen::sink {
 
 struct TableError {
   RunStop stop;
-  // A metadata file of the Iceberg table is missing or corrupt, as `stop.why` says. Trying again does not
-  // help, but the table can be rebuilt from the sink's own manifests.
+  // Set if the error is a missing or corrupt metadata file of the Iceberg table. A retry does not help then,
+  // but the table can be rebuilt from the sink's own lists of the files that it has committed.
   bool damaged = false;
 };
 template <class T>
@@ -40,16 +40,16 @@ class TableStore {
   // Returns the data files that an Iceberg manifest lists. Their SHA-256 is left empty, because Iceberg does
   // not store it.
   Task<TableResult<std::vector<ManifestObject>>> objects_in(iceberg::ManifestFile manifest);
-  // Removes from the snapshot in `builder`, and adds to it, the files that a round of maintenance has
-  // changed. `inventory` is the key of the object that lists them.
+  // Applies a round of table maintenance to the Iceberg snapshot in `builder`, by removing and adding data
+  // files. `inventory` is the key of the object that lists those files.
   Task<TableResult<void>> apply_changes(iceberg::SnapshotBuilder& builder, std::string inventory);
   // Uploads Iceberg manifests until every data file that was added to `builder` is in one.
   Task<TableResult<void>> write_manifests(iceberg::SnapshotBuilder& builder);
   // Uploads what remains of a new Iceberg snapshot: manifests, the manifest list, and last the metadata file.
   Task<TableResult<StoredTable>> write_snapshot(iceberg::SnapshotBuilder& builder);
-  // Uploads the table's metadata again below `location`, with copies of the current snapshot's manifests.
-  // They are copied because another broker may have continued the table at the old location, and `queenctl
-  // lake gc` would then delete them there.
+  // Moves the Iceberg table's metadata to `location`, by uploading it again with copies of the current
+  // snapshot's manifests. The originals are not safe to refer to: another broker may have continued the table
+  // at the old location, and `queenctl lake gc` would then delete them.
   Task<TableResult<StoredTable>> write_moved(iceberg::Table table, std::string location);
   // Makes one attempt to point the table's version-hint.text at the Iceberg metadata file `location`. Returns
   // whether it succeeded.

@@ -30,8 +30,8 @@ class ReclamationImpl final : public LogReclamation {
  private:
   struct Removal {
     LogId log;
-    // The number of checkpoints begun when the removal was planned. The log is removed once a later one is
-    // durable.
+    // How many checkpoints had begun when the log was chosen for removal. The log is removed once a
+    // checkpoint that began later is durable.
     std::uint64_t checkpoints_begun = 0;
   };
 
@@ -60,8 +60,9 @@ class ReclamationImpl final : public LogReclamation {
   std::int64_t next_release_us_ = 0;
   std::vector<Removal> removals_;
   const std::uint32_t steps_max_ = logs_.shared().options.bounds.idle_steps;
-  LogId next_;                   // the log at which the next idle_pass() resumes
-  bool marker_written_ = false;  // the file REMOVED, which records that some log was removed, is durable
+  LogId next_;  // the log at which the next idle_pass() resumes
+  // Whether the file REMOVED has been written durably. It tells recovery that some log was removed.
+  bool marker_written_ = false;
 };
 
 namespace {
@@ -134,8 +135,8 @@ Result<IdleReport> ReclamationImpl::idle_pass(std::int64_t now_us, const SealLim
 Result<bool> ReclamationImpl::seal_if_due(Log& log, std::int64_t now_us, const SealLimits& limits) {
   const ActiveFile file = log.active_file();
   const bool at_limit = limits.contains(log.id()) && has_reached(limits.at(log.id()), file, now_us);
-  // This thread can seal a file only if it has no unsynced write, which may never happen in a busy log. So
-  // also ask the writer to seal it before its next write.
+  // This background thread can seal (close for writing) a log file only if all its writes are synced, which
+  // may never happen in a busy log. So also ask the writer to seal it before its next write.
   if (at_limit) log.request_roll(file.id);
 
   // On a full disk, seal the file early so that it can be reclaimed. The writer is not asked to do that,
@@ -167,7 +168,8 @@ Result<bool> ReclamationImpl::seal(Log& log, std::int64_t now_us) {
   return true;
 }
 
-// Makes the next checkpoint omit the log. finish_removal() removes the log once that checkpoint is durable.
+// Begins the removal of an empty log, by leaving it out of the next checkpoint. finish_removal() deletes the
+// log once that checkpoint is durable. Returns false if the log cannot be removed now.
 bool ReclamationImpl::plan_removal(Log& log) {
   if (!log.log_lock().try_lock()) return false;
   const MutexLock log_lock(log.log_lock(), std::adopt_lock);

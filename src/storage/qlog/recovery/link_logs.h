@@ -8,11 +8,11 @@
 
 namespace queen::qlog {
 
-// Creates `to` with the layout files of `from` and the record files that recovery needs for the checkpoint
-// `durable`. No later checkpoint may be written during the call; reclamation then removes nothing that
-// `durable` needs. `to` has no indexes and is not synced. Its files are hard links to files in use and may
-// end with later entries, so never open `to` itself: copy it, call request_truncation() on the copy, and open
-// that. Errors: full, unavailable.
+// Creates the directory `to` with the part of the log directory `from` that recovery from the checkpoint
+// `durable` needs: the layout files and record files, but no indexes. It is not synced. No later checkpoint
+// may be written during the call, or reclamation could remove needed files.
+// The files are hard links to files in use, and may end with later entries. So never open `to` itself: copy
+// it, call request_truncation() on the copy, and open that. Errors: full, unavailable.
 Status link_logs(disk::Disk& disk, const std::string& from, const std::string& to,
                  const DurableState& durable);
 

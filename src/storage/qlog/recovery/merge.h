@@ -36,10 +36,12 @@ struct Merged {
   std::uint64_t entries_truncated = 0;
   std::uint64_t synced = 0;  // the logs prove that the entries up to here had been synced
   std::vector<ReplayEntry> replay;
-  std::map<LogId, std::uint64_t> tails;  // for each log, the last entry to replay that was written to it
-  // The files that the manifest expects, but that are missing or have no header. A lost file is newer than
-  // those that the checkpoint lists for its log, so its entries are gone. A stale file is older, so the
-  // checkpoint decides whether it must exist, and only its name in the manifest is left over.
+  // For each log, the index of the last entry to be replayed that has a record in that log.
+  std::map<LogId, std::uint64_t> tails;
+  // Log files that the manifest (the list of files that recovery expects) names, but that are missing or have
+  // no header. `lost_files` are newer than the checkpoint's files of their log, so their entries are gone.
+  // `stale_files` are not: the checkpoint says whether they must exist, and the manifest is merely out of
+  // date.
   std::vector<FileKey> lost_files, stale_files;
 };
 

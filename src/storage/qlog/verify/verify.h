@@ -43,7 +43,8 @@ struct VerifyInput {
   const AppendsOf& appends_of;
   Clock& clock;  // for logging progress every 5 s
   Logger log;
-  // How many entry records are kept in memory for comparison across logs. More cost another scan of the logs.
+  // The most entry records that verification keeps in memory, to compare an entry's records in different
+  // logs. If the logs have more, they are scanned several times.
   std::size_t parts_max = 1'000'000;
 };
 struct VerifySummary {

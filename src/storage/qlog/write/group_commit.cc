@@ -69,8 +69,8 @@ std::size_t record_bytes(const EntryToWrite& entry, const MessageToWrite& messag
   return kRecordFixedBytes + message.hashes.size() + message.payload.size() + entry.stamp.bytes();
 }
 
-// Returns the bytes that a large entry adds to the buffer of each log. Returns an empty map for a small
-// entry.
+// Returns how many bytes a large entry adds to each log's write buffer, so that the space can be reserved at
+// once. Returns an empty map for a small entry, which needs no reservation.
 std::map<LogId, std::size_t> large_writes(const EntryToWrite& entry) {
   std::size_t total = 0;
   for (const auto& message : entry.messages) total += record_bytes(entry, message);
@@ -221,8 +221,9 @@ Status QueueLogsImpl::roll_full_logs(const EntryToWrite& first) {
   bool synced = false;
   for (LogBatch& batch : std::span(batches_).first(batches_used_)) {
     if (!batch.locked().must_roll()) continue;
-    // Recovery treats the entries of a sealed file as synced, so first sync all earlier writes in all logs.
-    // The writer does that itself instead of waiting for the syncer, which may need this same thread.
+    // Starting a new file seals the old one, and recovery assumes that a sealed file's entries are synced in
+    // all logs. So sync all logs first. Do not wait for the syncer task to do it, because it may need this
+    // same thread.
     if (!synced) {
       if (auto done = sync_logs(all_logs()); !done) return done;
     }
@@ -249,9 +250,9 @@ void QueueLogsImpl::encode_message(const EntryToWrite& entry, const MessageToWri
   append_record(batch.bytes, record, message.hashes, message.payload);
 }
 
-// Encodes an entry's record or stub for one log, noting in it how far the entry is ahead of the last synced
-// one. If recovery finds an entry incomplete that a later record names as synced, it knows that the cause is
-// damage and not a torn write.
+// Appends an entry's record, or the stub that stands for it, to one log's buffer. The record also notes which
+// entry was last synced, as a distance. Recovery can thus tell whether an incomplete entry had been synced,
+// and so is damaged, or is only a torn write.
 void QueueLogsImpl::encode_part(LogId log, Record record, BytesView body) {
   LogBatch& batch = batch_for(log);
   const std::uint64_t distance = record.seq - synced_index();
@@ -289,9 +290,9 @@ void QueueLogsImpl::encode(const EntryToWrite& entry) {
     encode_part(log, record, copies ? entry.entry : BytesView(stub));
 }
 
-// Writes each log's buffer. A file stays open from its write to its sync, so that no writeback error is lost.
-// A group commit that touches too many logs to keep open is therefore written and synced a slice of the logs
-// at a time.
+// Writes the buffered records of a group commit to each log's file. A file stays open from its write to its
+// sync, so that no writeback error is lost. If there are too many logs to keep open, they are therefore
+// written and synced a few at a time.
 Status QueueLogsImpl::write_batches() {
   INVARIANT(batches_used_ == group_logs_.size(), "{} of {} logs are locked", batches_used_,
             group_logs_.size());

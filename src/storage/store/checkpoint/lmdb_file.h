@@ -74,9 +74,9 @@ class LmdbTable {
   // Returns the number of rows in the table, and the bytes of the pages that hold them.
   TableSize size();
 
-  // put() stores `value` followed by `suffix` under `key`, and requires Create::yes. The key of erase() need
-  // not exist. Call both in ascending key order, or LmdbTxn::touched_bytes() misjudges how many pages they
-  // change.
+  // put() stores `value` followed by `suffix` under `key`; the table must have been opened with Create::yes.
+  // erase() deletes `key` if it exists. Call both in ascending key order, or LmdbTxn::touched_bytes()
+  // misjudges how many pages they change.
   void put(BytesView key, BytesView value, BytesView suffix = {});
   void erase(BytesView key);
 

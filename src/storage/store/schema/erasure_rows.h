@@ -32,13 +32,15 @@ BOOST_DESCRIBE_STRUCT(ErasedCounts, (), (messages, dead_letters, timers, traces,
 // How far a partition's records have been erased from the lake (the Iceberg table in S3). The state only
 // advances in this order, except that `deleting` may become `kept`.
 enum class LakeErasureState : std::uint8_t {
-  none,        // no sink copies the queue to S3, so there is nothing to erase there
-  pending,     // the erasure request is not yet recorded in the S3 bucket
-  rewriting,   // the Iceberg table still has the records to be erased
-  kept,        // the records to be erased stay in S3, because table maintenance is off
-  deleting,    // the erased records remain only in files that have left the Iceberg table
-  erased,      // no object in S3 has the erased records
-  incomplete,  // the erased records may remain, but only in S3 objects that maintenance does not manage
+  none,       // no sink copies the queue to S3, so there is nothing to erase there
+  pending,    // the erasure request is not yet recorded in the S3 bucket
+  rewriting,  // the Iceberg table still has the records to be erased
+  kept,       // the records to be erased stay in S3, because table maintenance is off
+  deleting,   // the erased records remain only in files that have left the Iceberg table
+  erased,     // no object in S3 has the erased records
+  // The erasure has ended, but its data may remain in S3, such as in objects that table maintenance does not
+  // manage.
+  incomplete,
 };
 BOOST_DESCRIBE_ENUM(LakeErasureState, none, pending, rewriting, kept, deleting, erased, incomplete)
 
@@ -62,13 +64,14 @@ struct ErasureRow {
 
   std::string partition;
   std::int64_t before = 0;  // the erasure covers all messages of this partition name older than this time
-  // The creation time of the partition that had the erased name when the erasure was requested, and its first
-  // offset that is not erased. They are `before` and 0 if there was no such partition.
+  // The creation time and the first unerased offset of the partition that had this name when the erasure was
+  // requested. If there was no such partition, they are the cutoff time `before` and 0.
   std::int64_t partition_created_at = 0;
   std::uint64_t end_offset = 0;
   std::uint64_t index = 0;  // index of the log entry that removed the last erased data from the store
   ErasedCounts removed = {};
-  // Whether every replica has removed the erased data from its files, up to the log entry `index`.
+  // Whether every replica has removed the erased data from its files on disk too. That covers the log entries
+  // up to `index`.
   bool files_purged = false;
   LakeErasure lake = {};
   std::int64_t completed_at = 0;  // when the erasure completed; 0 while it is running
@@ -78,8 +81,8 @@ struct ErasureRow {
   // If this erasure repeats an earlier one after a restore from backup, that one's cutoff time (`before`);
   // otherwise 0.
   std::int64_t repeats = 0;
-  // Whether an erasure that was repeated after a restore may have left messages that were derived from erased
-  // data.
+  // Set if this erasure was repeated after a restore from backup, and had to keep messages that may have been
+  // made from the erased data, such as by fired timers.
   bool derived_kept = false;
 
   // Returns when the erasure was first requested. That is its cutoff time `before`, unless the erasure was

@@ -130,8 +130,9 @@ class IndexCheck {
   std::vector<std::string> problems_;
 };
 
-// Verifies a queue's counters, and the decoded options that the queue and its groups cache. Those copies have
-// no checksums of their own, so they are compared with the encoded rows.
+// Verifies a queue's counters in memory, and the decoded options that the queue and its consumer groups
+// cache. The cached options have no checksums, so they are compared with the encoded rows that they came
+// from.
 void verify_queue(const View& view, const QueueSlot& slot, VisitEncoded check) {
   RowEncoder::counters(slot, check);
   const auto compare = [&](Keyspace keyspace, BytesView key, const auto& copy) {
@@ -150,9 +151,9 @@ std::vector<std::string> TypedTables::check_indexes() const {
   return detail::IndexCheck(*this, typed_->rows).run();
 }
 
-// The position at which verification resumes is encoded like a key of kAppends: the next partition or queue
-// id and, for appends, the next offset. A partition's counter of retained bytes is verified with the
-// partition.
+// Verifies the checksums of about `rows_max` in-memory rows that are kept as structs, beginning at `from`.
+// That position is the next partition or queue id and, for appends, the next offset, encoded like a key of
+// kAppends. A partition's counter of retained bytes is verified with the partition.
 Result<VerifyProgress> TypedTables::verify_typed(const ScanPosition& from, std::size_t rows_max) const {
   const AppendKey start = kAppends.parse(from.after).value_or(AppendKey{});
   VerifyProgress out{0, next_table(from.keyspace)};

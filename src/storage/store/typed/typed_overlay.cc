@@ -11,9 +11,9 @@
 namespace queen::store {
 namespace detail {
 
-// A secondary index of the rows that unapplied log entries have changed: for a key, the ids (or pairs of ids)
-// that a search has to examine. It may list ids that no longer match. Most elements are dropped before any
-// search needs them, so they are sorted only when a search happens. rollback() undoes the writes since
+// A secondary index of the rows that unapplied log entries have changed. It maps a search key to ids, or
+// pairs of ids, that may match; the caller must check each against the current row. Elements are sorted only
+// when a search happens, because most are dropped before that. rollback() undoes the writes since
 // savepoint(), and prune() drops those of applied entries.
 class Candidates {
  public:
@@ -33,8 +33,8 @@ class Candidates {
     savepoint();
   }
 
-  // Calls `visit(id, second id)` for the ids listed under `key`, in ascending order from `from` on, until it
-  // returns false.
+  // Calls `visit` with each pair of ids that this index lists under `key`, until it returns false. The pairs
+  // come in ascending order, beginning with those whose first id is at least `from`.
   void scan(std::uint64_t key, std::uint64_t from, const auto& visit) const {
     for (; sorted_count_ < written_.size(); ++sorted_count_) {
       const Written& next = written_[sorted_count_];
@@ -45,7 +45,8 @@ class Candidates {
          ++at)
       if (!visit(at->first[1], at->first[2])) return;
   }
-  // Returns the lowest id listed under `key` for which `matches` is true, or 0.
+  // Returns the lowest id that this index lists under `key` and that `matches` accepts, or 0 if there is
+  // none.
   std::uint64_t first(std::uint64_t key, const auto& matches) const {
     std::uint64_t found = 0;
     scan(key, 0, [&](std::uint64_t id, std::uint64_t) {
@@ -56,7 +57,8 @@ class Candidates {
   }
 
  private:
-  using Sorted = SortedRows<Key, std::size_t>;  // how often each key occurs in written_
+  // A sorted map from each element of this index to the number of times that it was added.
+  using Sorted = SortedRows<Key, std::size_t>;
   struct Written {
     Key key;
     std::uint64_t epoch;
@@ -67,9 +69,11 @@ class Candidates {
     if (--written.place->second.row == 0) sorted_.erase(written.place);
   }
 
-  std::vector<Written> written_;  // the elements added to this index, oldest first
+  // Every (search key, ids) element that was added and not yet pruned, oldest first.
+  std::vector<Written> written_;
   std::size_t written_before_ = 0;
-  mutable Sorted sorted_;  // the first `sorted_count_` elements of `written_`, in key order for searches
+  // A sorted copy of the oldest `sorted_count_` elements of `written_`. Each search first adds the rest.
+  mutable Sorted sorted_;
   mutable std::size_t sorted_count_ = 0;
 };
 
@@ -127,7 +131,8 @@ class PlannedAppends {
   struct Written {
     Pid pid;
     std::uint64_t epoch;
-    // The append's metadata. Only the size of `view.hashes` is valid; the bytes are in `hashes_`.
+    // The metadata of one push to the partition. `view.hashes` must not be read, except for its size: the
+    // transaction id hashes were copied to `hashes_`.
     AppendView view;
     std::size_t hashes_at;
   };
@@ -138,7 +143,8 @@ class PlannedAppends {
   // entries were applied. Stored positions include these amounts, so dropping does not change them.
   std::size_t pruned_ = 0, pruned_bytes_ = 0;
   std::size_t written_before_ = 0;
-  // For each partition id, the positions of its unapplied appends in `written_`, plus `pruned_`.
+  // For each partition id, the sequence numbers of its unapplied appends. Subtracting `pruned_`, the number
+  // of appends dropped so far, gives their indexes in `written_`.
   boost::unordered_flat_map<std::uint64_t, SmallVector<std::size_t, 4>> numbers_;
 };
 
@@ -270,7 +276,8 @@ std::optional<CursorRow> TypedOverlay::cursor(Pid pid, GroupId group) const {
 }
 
 void TypedOverlay::each_cursor(Pid pid, VisitCursor visit) const {
-  // The groups whose cursor in this partition is planned but not yet applied, in descending order of name.
+  // The consumer groups that get a new cursor in this partition from a log entry that is not yet applied, in
+  // descending order of name.
   std::vector<const Group*> added;
   rows_->new_cursors.scan(pid.value, 0, [&](std::uint64_t id, std::uint64_t) {
     if (cursor(pid, {id}) && !base_.cursor(pid, {id})) added.push_back(group({id}));
@@ -314,8 +321,8 @@ LiveLeases TypedOverlay::live_leases(GroupId id, std::int64_t now_us) const {
   const auto is_live = [&](const std::optional<CursorRow>& row) {
     return row && row->worker && row->lease_expires > now_us;
   };
-  // Add what the store's count has cost to the planner's measure of work. The store visits about as many
-  // leases as are live or expired, whichever is fewer.
+  // Count the leases that the store has just visited as work of the planner. It visits about as many as are
+  // live or expired, whichever is fewer.
   operations_ += std::min(out.count, base_.live_leases(id, 0).count - out.count);
 
   rows_->touched.scan(current->queue.value, 0, [&](std::uint64_t pid, std::uint64_t) {
@@ -343,8 +350,9 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
       changes_readiness(base_.queue(current->queue), *queue(current->queue)))
     return scan_ready(*current, from, end, now_us);
 
-  // The store's index of poppable partitions may be wrong only for those that unapplied log entries have
-  // changed. Evaluate those here, and ask the store about the ranges of partition ids between them.
+  // The store's index of poppable partitions is out of date for the partitions that unapplied log entries
+  // have changed. So evaluate each of those here, and use the index for the ranges of partition ids between
+  // them.
   NextDue out;
   const auto found_in_base = [&](Pid below) {
     const NextDue applied = base_.next_ready(id, from, below, now_us);
@@ -360,9 +368,10 @@ NextDue TypedOverlay::next_ready(GroupId id, Pid from, Pid end, std::int64_t now
   return out;
 }
 
-// Finds a partition that the group may pop by visiting them all. This is used while an unapplied change of
-// the group or queue makes the store's index of such partitions unusable. In a large queue the scan would
-// take too long, so the result is `partial` and the pop is repeated after the change has been applied.
+// Finds a partition that the group may pop by visiting all partitions of the queue. This replaces the store's
+// index while an unapplied change of the group or queue makes that unusable. A large queue would take too
+// long and is not scanned: the result is marked `partial`, and the pop is repeated after the change has been
+// applied.
 NextDue TypedOverlay::scan_ready(const Group& group, Pid from, Pid end, std::int64_t now_us) const {
   NextDue out;
   if (!may_have_ready(*this, group)) return out;
@@ -376,8 +385,8 @@ std::uint64_t TypedOverlay::next_id() const {
   return std::max(next_id_, base_.next_id());
 }
 
-// In this and the following writes, the measure of work `operations_` also includes what the store will do to
-// update its indexes of poppable partitions when it applies the change.
+// `operations_` measures the work that planning causes. This write and those below also add to it the updates
+// of the indexes of poppable partitions that the store will make when it applies the change.
 void TypedOverlay::put_queue(Queue row) {
   const QueueId id = row.id;
   const Queue* before = queue(id);
@@ -466,8 +475,8 @@ void TypedOverlay::erase_cursor(Pid pid, GroupId group) {
   const auto count = static_cast<std::int64_t>(cursor_count(group));
   rows_->cursor_counts.write(group.value, epoch_) = count - 1;
   rows_->cursors.write({pid.value, group.value}, epoch_).reset();
-  // Mark the partition as changed without touch(), which ignores deleted partitions. live_leases() counts
-  // their cursors too, and notices the erasure only in a marked partition.
+  // Mark the partition as changed, so that live_leases() stops counting the erased cursor's lease. touch()
+  // cannot be used, because it ignores deleted partitions, whose leases count too.
   rows_->touched.write({this->group(group)->queue.value, pid.value}, epoch_);
 }
 

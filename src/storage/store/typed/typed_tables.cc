@@ -191,9 +191,10 @@ std::optional<TypedView::Claim> TypedTables::next_claim(const LeaseId& lease, Pi
   return Claim{found->pid, found->group};
 }
 
-// Counts the expired and the unexpired leases in step, and stops when either kind runs out, so the cost is
-// that of the smaller kind. The planner and apply wait for this, so it gives up after kStepsMax. The expired
-// leases that it has not reached then count as unexpired, which can only make a concurrency limit stricter.
+// Counts the group's unexpired leases. It walks the expired and the unexpired ones side by side until either
+// kind runs out, and so visits only as many as the smaller kind has. Writes wait for this, so it gives up
+// after kStepsMax. Expired leases that it has not reached then count as unexpired, which can only make a
+// concurrency limit stricter.
 LiveLeases TypedTables::live_leases(GroupId group, std::int64_t now_us) const {
   constexpr std::size_t kStepsMax = 10'000;
   const GroupSlot* slot = typed_->rows.group(group);
@@ -267,9 +268,9 @@ TableSize TypedTables::typed_size(Keyspace keyspace) const {
 void TypedTables::put_queue(Queue row) {
   const Queue* before = queue(row.id);
   const bool rebuilds = changes_readiness(before, row);
-  // Most queue options affect only the time at which a partition may be popped, so each group's index of
-  // those times can be updated in place. `read_beyond_retention` also affects which partitions have something
-  // to read, so the index must be rebuilt.
+  // Each consumer group has an index of when its partitions may be popped. A change of most queue options
+  // only moves those times, which are updated in place. `read_beyond_retention` also affects which partitions
+  // have something to read, so with that option the index is rebuilt.
   const auto has_history = [](const Queue* one) {
     return one != nullptr && one->row && one->row->read_beyond_retention;
   };

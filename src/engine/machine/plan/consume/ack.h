@@ -47,15 +47,17 @@ struct AckTarget {
   std::optional<store::LeaseId> lease;  // the parsed lease id, unless it is malformed
   store::Partition partition;
   const store::Queue& queue;
-  const store::Group& group;  // the group that the command names, or else the lease's holder
-  // The group's cursor, with `committed` just before the message that is delivered next, even if that is a
-  // redriven one (see redriven.h).
+  // The consumer group that the ack names or, if it names none, the one that holds the lease.
+  const store::Group& group;
+  // The group's cursor, with `committed` just before the message that is delivered next. That holds even if
+  // the message is a dead letter that was returned to the group (see redriven.h).
   store::CursorRow cursor;
 
   const store::QueueRow& options() const { return *queue.row; }
   Place place(std::int64_t offset) const { return place_of(queue, partition, offset); }
   bool only_in_lake(std::int64_t offset) const { return place(offset) == Place::maybe_in_lake; }
-  // Returns a request to read from disk the appends in [from, to] that are no longer described in memory.
+  // Returns a request to read from disk the metadata of the pushes at offsets [from, to], as far as it has
+  // been evicted from memory.
   ColdRead read_evicted(std::int64_t from, std::int64_t to) const {
     return {.kind = ColdRead::Kind::appends,
             .pid = pid,
@@ -71,11 +73,11 @@ template <class T>
 using PerItem = SmallVector<T, 8>;
 using ItemOffsets = PerItem<std::optional<std::int64_t>>;
 
-// Returns a request to read from disk those transaction ids in [from, to] that are still remembered but no
-// longer in memory, or nullopt if there are none.
+// Returns a request to read from disk the transaction ids of the messages at offsets [from, to] that are
+// retained but evicted from memory, or nullopt if there are none.
 std::optional<ColdRead> cold_part(const AckTarget& target, std::int64_t from, std::int64_t to);
-// Returns a request to read from disk the ids of recently committed messages that are no longer in memory,
-// where finished_before() cannot find a repeated ack.
+// Returns a request to read from disk the transaction ids of recently committed messages that were evicted
+// from memory, if any. They are needed to recognise a repeated ack of such a message.
 std::optional<ColdRead> cold_look_back(const AckTarget& target);
 
 // Returns the offset in [from, to] of each ack item's message, or nullopt if it is not found. The k-th item

@@ -91,8 +91,8 @@ ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target) {
       target, [&](const auto& visit) { for_each_leased_hash(cycle, target, from, delivered.last, visit); });
 }
 
-// Finds acked messages among the redriven ones. It hashes the transaction ids that their own rows hold,
-// because retention may have removed the hashes stored with the original appends.
+// Finds the acked messages among the dead letters that were returned to the group for redelivery. Their
+// transaction ids are hashed anew, because retention may have removed the hashes stored at the push.
 ItemOffsets resolve_redriven(const Cycle& cycle, const AckTarget& target) {
   const std::int64_t first = target.cursor.committed + 1, last = target.cursor.batch_end.value_or(first);
   return resolve_among(target, [&](const auto& visit) {

@@ -33,10 +33,10 @@ Discovery::Discovery(RaftContext& context, std::uint64_t directory_id, const qlo
     : context_(context) {
   if (!context.membership().members.empty()) return;
 
-  // A node without data joins instead of creating a cluster if it has seen a term above 1, which proves that
-  // the cluster exists: its first members stay in term 1 until they have written entry 1. The exception is a
-  // node that lost its entry 1 when its damaged log was truncated (`in_doubt`). It takes the steps of
-  // creating a cluster to get that entry from the others, and can then repair the rest of its log.
+  // Decide whether this node, which has no data, joins a cluster or helps to create one. A Raft term above 1
+  // proves that the cluster exists, because its first members stay in term 1 until they have written entry 1.
+  // However, a node that lost entry 1 to log damage (`in_doubt`) acts as if it were creating the cluster. It
+  // thus gets that entry from the others, and can then repair the rest of its log.
   if (const auto status = context.consensus->status();
       context.settings.join || (status.term > 1 && !status.in_doubt)) {
     context.log.info("this fresh node joins an existing cluster");
@@ -124,9 +124,9 @@ Membership Discovery::founding_membership() const {
   }
   const Bytes bytes = encode_membership(out);
   out.cluster_id = xxh3_64(bytes) | 1;
-  // The marker authenticates log records, so clients must not be able to compute it. Like the cluster id,
-  // which clients see, it is normally a hash of the members' random directory ids. With only one member, the
-  // directory id might be recovered from the cluster id, so the marker is drawn at random instead.
+  // `marker` is a secret that authenticates log records. It is normally a hash of the members' random data
+  // directory ids. The cluster id is such a hash too, and clients see it: with only one member, they might
+  // recover the directory id from it and compute the secret. So in that case the secret is random.
   if (out.data_version >= machine::kKafkaStorageVersion)
     out.marker = qlog::marker_from(out.members.size() == 1 ? context_.random.secret() : xxh3_64(bytes, 1));
   return out;

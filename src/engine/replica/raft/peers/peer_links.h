@@ -9,7 +9,7 @@
 
 namespace queen::replica {
 
-// Thread-safe.
+// This node's links to the other Raft members, over which it sends and receives messages. Thread-safe.
 class PeerLinks {
  public:
   // `settings` and `clock` must outlive this object.

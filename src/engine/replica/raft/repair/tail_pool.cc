@@ -14,8 +14,9 @@ namespace {
 // An estimate of the memory that one stored log record takes besides its body.
 constexpr std::uint64_t kCopyBytes = 256;
 
-// Returns whether `part` is a copy or a stub of the entry record `whole`. The contents are compared, because
-// the placeholder of a skipped entry has the same index and term as the entry that it replaces.
+// Returns whether `part` is a copy of the log entry record `whole`, or a stub, the short record that stands
+// for it in another log. Index and term do not suffice to tell, because a skipped entry is replaced by a
+// placeholder with the same index and term.
 bool is_part_of(const qlog::Record& part, const qlog::Record& whole) {
   if (part.kind == qlog::RecordKind::entry) return part.body == whole.body;
   return part.kind == qlog::RecordKind::entry_stub && part.body == qlog::encode_stub_body(whole.body);
@@ -45,8 +46,8 @@ void TailPool::add(NodeId node, const qlog::TailPage& page) {
             next_);
 }
 
-// Adds one log record. A record with messages does not store its entry's term, only that of the previous
-// entry. The two are equal, because the first entry of a term never has messages.
+// Adds one log record to the pool, under its entry's index and term. A record with messages stores only the
+// term of the previous entry. That is also its own term, because a term's first entry never has messages.
 void TailPool::add(LogId log, const qlog::Record& record, Cut* own) {
   const std::uint64_t previous = record.stamp.previous_term;
   const EntryId id{record.is_part() ? record.term() : previous, record.seq};
@@ -87,12 +88,12 @@ void TailPool::shrink_window() {
   }
 }
 
-// Returns the entry before the first entry of `term`, or {} if it is unknown. A term has one leader, so that
-// entry is the same in every log.
+// Returns the id of the last Raft entry before `term` began, or {} if it is unknown. A term has one leader,
+// so the result is the same on all nodes that have entries of that term.
 EntryId TailPool::before_term(std::uint64_t term) const {
   const auto found = terms_.find(term);
   if (found == terms_.end() || found->second.previous == 0) return {};
-  // Each term must follow a lower one, or the callers, which step back from term to term, would loop forever.
+  // The preceding term must be lower, or callers that walk back from term to term would loop forever.
   INVARIANT(found->second.previous < term, "term {} continues term {}", term, found->second.previous);
   return {found->second.previous, found->second.first - 1};
 }
@@ -119,9 +120,9 @@ EntryId TailPool::newest_own(EntryId last) const {
   return cuts_.empty() ? last : newest_of(cuts_.begin()->second.ends, last);
 }
 
-// Recovery may have truncated this node's log several times, and keeps each removed end (a cut). Look up the
-// term in the longest cut that extends the latest one. After a crash during a repair, the latest cut may hold
-// only the part of an earlier one that had been restored so far.
+// Recovery may have truncated this node's log several times, and keeps each removed tail in `cuts_`. Use the
+// longest tail that extends the latest one: if the node crashed while it was restoring a tail, the latest
+// holds only the part that had been restored.
 std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   EntryId longest;
   for (const auto& [number, cut] : cuts_)
@@ -129,8 +130,8 @@ std::uint64_t TailPool::own_term_at(std::uint64_t index) const {
   return term_at(index, longest);
 }
 
-// Rebuilds a Raft entry from its log records. Returns null if a record is missing, or the records do not fit
-// together.
+// Rebuilds a Raft entry, which is stored as several records in the logs of its queues. Returns null if one of
+// the records is missing, or they contradict each other.
 EntryPtr TailPool::assemble(EntryId id) const {
   const qlog::Record* whole = nullptr;
   std::set<LogId> touched;

@@ -28,12 +28,13 @@ struct EntryId {
 // Does no I/O. Use it on one thread.
 class TailPool {
  public:
-  // Keeps about `bytes_max` of records at most, but always those of the entry `next`, the first to restore.
+  // `next` is the index of the first entry to restore. The pool keeps about `bytes_max` of log records at
+  // most, but always keeps the records of that entry.
   TailPool(NodeId self, std::uint64_t next, std::uint64_t bytes_max)
       : self_(self), next_(next), bytes_max_(bytes_max) {}
 
-  // Adds the next page of log records from `node`. The page must have been read with the cluster's secret
-  // (Membership::marker), which tells real records from imitations. Safe on untrusted input.
+  // Adds the next page of log records from `node`; safe on untrusted input. The page must have been read with
+  // the cluster's secret (Membership::marker), which real records carry and forged ones lack.
   void add(NodeId node, const qlog::TailPage& page);
 
   // Returns the highest index of any record that this node's recovery has truncated from its logs, or 0.
@@ -41,38 +42,38 @@ class TailPool {
   // Returns the highest entry index whose records are kept in memory, or UINT64_MAX if all records fit.
   std::uint64_t window_end() const { return window_end_; }
 
-  // Returns the newest entry that is known to continue the log that ends with `last`, or else `last`. Records
-  // of that entry may be missing. Considers only what this node's recovery truncated most recently, because
-  // an earlier truncation may have removed entries of a higher term that a leader has since overwritten.
+  // Returns the newest entry that is known to follow the entry `last` in the tail that recovery last
+  // truncated from this node's log, or else `last`. The pool may lack some records of that entry. Older tails
+  // are ignored, because they may have entries of a higher term that a leader has since overwritten.
   EntryId newest_own(EntryId last) const;
-  // Returns the newest entry, among the records of all nodes, that is known to continue the log that ends
-  // with `last`, or else `last`. Records of that entry may be missing.
+  // Returns the newest entry that is known to follow the entry `last` in any node's Raft log, or else `last`.
+  // The pool may lack some records of that entry.
   EntryId newest(EntryId last) const { return newest_of(ends_, last); }
 
-  // Returns the entries that follow `last` in the log that ends with `goal`, up to the first that is
-  // incomplete. Returns none unless that log is known to contain `last`.
+  // Rebuilds the entries after `last` and up to `goal`, stopping before the first that lacks a record.
+  // Returns none unless `last` is known to be in the same Raft log as `goal`.
   std::vector<EntryPtr> entries_after(EntryId last, EntryId goal) const;
   // Returns the term that the entry at `index` had in this node's log before recovery truncated it, or 0 if
   // it is unknown.
   std::uint64_t own_term_at(std::uint64_t index) const;
-  // Returns the last entry that this node's log had before its truncation (cut) `number`, if the damage
-  // cannot hide further entries. That is so if all truncated entries are complete, and the truncated bytes of
-  // each log end with an intact record that is the last that these entries wrote to that log.
+  // Returns the last entry that this node's log had before recovery's truncation `number`, or nullopt if the
+  // damage may hide later entries. It cannot if all truncated entries are complete, and the bytes removed
+  // from each log end with the last record that those entries wrote there, intact.
   std::optional<EntryId> proven_end(std::uint64_t number) const;
 
  private:
-  // For each term, the highest index that is known to have that term.
+  // Maps each Raft term to the highest entry index that is known to belong to it, newest term first.
   using Ends = std::map<std::uint64_t, std::uint64_t, std::greater<>>;
   struct Term {
     std::uint64_t first = UINT64_MAX;  // the lowest index that is known to have this term
-    // The term of the entry before the first entry of this term; 0 until that first entry is found.
+    // The Raft term that precedes this one in the log; 0 until this term's first entry is found.
     std::uint64_t previous = 0;
   };
   struct Cut {
     EntryId base;
     Ends ends;
-    // For each log: if the bytes truncated from it end with the last record that an entry wrote there (the
-    // entry itself, or a stub that refers to it), that entry's index; otherwise 0.
+    // For each truncated log, the index of the entry at which the removed bytes end; 0 if they end in the
+    // middle of an entry. An entry ends with its own record, or with a stub that refers to that record.
     std::map<LogId, std::uint64_t> last_parts;
     EntryId end() const { return ends.empty() ? base : EntryId{ends.begin()->first, ends.begin()->second}; }
   };
