@@ -44,7 +44,7 @@ enum class Op : std::uint8_t {
   removed_by_age,
   removed_completed,
   removed_by_wait,
-  retention_steps,  // steps of retention, each of which removes messages from one partition
+  retention_steps,  // retention's removals, each of a range of messages from one partition
   timers_fired,     // this and the following counters are not kept per queue
   timers_dead_lettered,
   stream_cycles,           // committed processing cycles of stream queries

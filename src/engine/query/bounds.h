@@ -29,8 +29,9 @@ struct Bounds {
   // hold a Parquet row group for each. With more partitions, pops follow the order of the lake's files
   // (replay_order.h).
   Bound<std::int64_t> unordered_partitions{16, AtLeast{1}};
-  // When a replay from the lake loads its next row groups, it keeps track of at most this many partitions
-  // that still have unread messages in the previous ones. The others are read when a pop asks for them.
+  // A group that replays a queue from the lake reads a few Parquet row groups at a time. When it moves on, it
+  // remembers at most this many partitions that still have unread messages in the previous row groups. Any
+  // others are read only when a pop asks for them.
   Bound<std::size_t> kept_runs{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

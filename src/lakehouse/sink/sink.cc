@@ -63,7 +63,8 @@ class TenantSinks {
   using DesiredSinks = std::map<std::string, DesiredSink>;
   struct Definitions {
     DesiredSinks desired;
-    // The proxy is still starting and may not know every workspace's status, so a wanted sink may be missing.
+    // True if `desired` may lack some sinks, because the proxy is still starting and may not yet know which
+    // workspaces are allowed to run one.
     bool provisional = false;
   };
 

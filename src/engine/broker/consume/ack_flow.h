@@ -6,8 +6,8 @@
 
 namespace queen::broker {
 
-// Thread-safe. `command` holds an AckCommand or a TransactionCommand. The arguments are borrowed until the
-// task ends.
+// Submits `command`, an AckCommand or a TransactionCommand, and returns its outcome. Thread-safe. The
+// arguments are borrowed until the task ends.
 OutcomeTask run_ack(const Submitter& submitter, machine::Command& command);
 
 }  // namespace queen::broker

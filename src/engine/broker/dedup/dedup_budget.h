@@ -15,9 +15,9 @@ struct DedupBudget {
   // index.
   std::uint64_t sort_bytes() const { return total / 16; }
   std::uint64_t filter_bytes_max() const { return total / 2; }
-  // Returns the memory budget for the rows that hold recent transaction ids. Room is first set aside for the
-  // sort buffer and for the Bloom filter to double. The rows get a quarter of the rest, because their index
-  // in the planner, their checkpoint and freed heap memory need the other three quarters.
+  // Returns how much of deduplication's memory may go to the store's rows of recent transaction ids. Room is
+  // first set aside for sorting ids and for the Bloom filter to double. The rows get a quarter of the rest;
+  // the other three quarters cover their index in the planner, their checkpoint and freed heap memory.
   std::uint64_t row_bytes(std::uint64_t filter_bytes) const {
     return (total - sort_bytes() - std::min(2 * filter_bytes, filter_bytes_max())) / 4;
   }

@@ -84,7 +84,7 @@ class Reclaimer final : public qlog::ReclamationHost {
   Logger log_;
   std::unique_ptr<qlog::LogReclamation> reclamation_;
   bool purged_ = true;
-  // The size of a log file's rewrite for which the current reclaim_pass() found no disk space.
+  // Set if the current reclaim_pass() found no disk space to rewrite a log file: the bytes that it needed.
   std::optional<std::uint64_t> refused_copy_bytes_;
 };
 

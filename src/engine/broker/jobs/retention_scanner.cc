@@ -54,7 +54,7 @@ struct RetentionScanner::Policy {
   }
 };
 
-// A partition that appears to have expired data.
+// A partition from which retention may have data to remove, with the limits and cutoff times that apply.
 struct RetentionScanner::Candidate {
   Pid pid;
   std::uint64_t queue_id = 0;
@@ -74,8 +74,8 @@ struct RetentionScanner::Candidate {
 struct RetentionScanner::Held {
   std::string tenant, queue, sink;
   Candidate candidate;
-  // The estimated bytes by which the partition exceeds a retention limit of count or size, if that is why it
-  // is listed. `candidate` is then unused.
+  // Set if the partition is over a retention limit of count or size while it waits for the sink: the
+  // estimated excess in bytes. `candidate` is then unused.
   std::optional<std::uint64_t> bytes = {};
 };
 
@@ -100,8 +100,9 @@ Task<void> RetentionScanner::run(Job& job) {
   schedule_.emplace(store_, settings_);
   proposals_.clear();
   backlog_.clear();
-  // Forget the totals of bytes kept for sinks, which date from an earlier term as leader. end_round()
-  // replaces the published totals with the running ones and zeroes the running ones, so two calls clear both.
+  // Reset the statistics of how many bytes retention keeps only because a sink has not copied them; they date
+  // from an earlier term as leader. end_round() publishes the running totals and zeroes them, so it takes two
+  // calls to zero the published ones too.
   holds_.end_round();
   holds_.end_round();
 
@@ -403,8 +404,9 @@ Result<RetentionScanner::Walk> RetentionScanner::walk_messages(const Candidate& 
   return out;
 }
 
-// Returns up to `max_count` appended batches of the partition that end at or above the offset `from`. Those
-// below rows_start come from the log's index on disk, and the others from their rows in the store.
+// Returns up to `max_count` appended batches of the partition that end at or above the offset `from`. Recent
+// batches are described in the in-memory store; older ones (below `rows_start`) are looked up in the log's
+// index on disk.
 Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(const Candidate& at,
                                                                              std::int64_t from,
                                                                              std::size_t max_count) const {
@@ -425,8 +427,8 @@ Result<std::vector<RetentionScanner::Append>> RetentionScanner::appends_from(con
   const auto view = store_.read();
   std::int64_t next = std::max(from, at.row.rows_start);
   store::each_append(view, at.pid, next, [&](const store::AppendView& row) {
-    // A gap in the offsets means that the missing batches' rows were evicted from memory during this scan.
-    // Stop there, because the result must be consecutive.
+    // A gap in the offsets means that the metadata of the missing batches was evicted from memory during this
+    // scan. Stop at the gap, because the caller needs consecutive batches.
     if (row.base > std::exchange(next, row.end + 1)) return false;
     out.push_back({row.base, row.end, row.created_at, row.retained_bytes.value_or(0)});
     return out.size() < max_count;
@@ -463,8 +465,8 @@ Result<RetentionScanner::Walk> RetentionScanner::walk(const Candidate& at, std::
   }
 }
 
-// Returns the uncompressed size of the consecutive batches `appends`. Each batch whose row was evicted from
-// the store costs a read of the log, unless `appends` covers the whole partition, whose total is known.
+// Returns the uncompressed size of the consecutive batches `appends`. Each batch whose metadata was evicted
+// from memory costs a read of the log, unless `appends` covers the whole partition, whose total is known.
 Result<std::uint64_t> RetentionScanner::bytes_of(const Candidate& at, std::span<const Append> appends) const {
   if (!appends.empty() && appends.front().base <= at.row.log_start &&
       appends.back().end == at.row.last_offset)

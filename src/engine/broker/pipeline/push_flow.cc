@@ -44,8 +44,8 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
   return batches.first(std::max<std::size_t>(count, 1));
 }
 
-// Moves the next slice, a command for some of the partitions, out of a large push, of which `done` batches
-// are committed. Returns nullopt if the whole push fits in one command.
+// A push to many partitions is committed as several smaller commands. Given that its first `done` batches are
+// committed, moves the next ones into a new command. Returns nullopt if the whole push fits in one.
 std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
                                            const Submitter& submitter, const store::SharedStore& store) {
   auto& push = std::get<machine::PushCommand>(command.body);

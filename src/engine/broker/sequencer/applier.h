@@ -23,7 +23,8 @@ class Applier {
   struct Hooks {
     std::function<void(const machine::Entry&)> before;
     std::function<void(const machine::Entry&, const machine::Applied&)> after;
-    std::function<void(std::span<const qlog::MessageToWrite>)> appended;  // only for an entry with messages
+    // Called with the messages that the entry has appended to partitions, if there are any.
+    std::function<void(std::span<const qlog::MessageToWrite>)> appended;
   };
   // The referenced objects must outlive the Applier.
   Applier(const ReplicaContext& context, Checkpointer& checkpointer, Hooks hooks);

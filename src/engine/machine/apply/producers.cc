@@ -28,8 +28,8 @@ Result<std::optional<Row>> replace_expiring(const EffectContext& context, const 
   return old;
 }
 
-// Lets `change(counters, queue)` update the topic's backlog counts. Does nothing unless the topic has a
-// maxSize.
+// Calls `change(counters, queue)` on a topic's counts of unconsumed messages, and stores the result. Does
+// nothing unless the topic has a maxSize, the limit that those counts enforce.
 void update_staged(View& view, std::string_view tenant, std::string_view topic, const auto& change) {
   const store::Queue* queue = view.find_queue(tenant, topic);
   const store::BacklogCounters* current = queue != nullptr ? view.backlog_counters(queue->id) : nullptr;
@@ -85,8 +85,9 @@ Status run(const EffectContext& context, const TransactorSet& effect) {
 Status run(const EffectContext& context, const StagedInsert& effect) {
   update_staged(context.view, effect.key.tenant, effect.row.topic,
                 [&](auto& counters, const store::Queue& queue) {
-                  // A request to erase data replaces an open transaction's batch by one with fewer records,
-                  // so first subtract any old batch from the backlog.
+                  // The insert may overwrite a batch of an open Kafka transaction: an erasure does so to
+                  // remove records from it. Subtract the old batch from the topic's backlog before adding the
+                  // new one.
                   if (const auto old = store::kStaged.try_get(context.view, effect.key); old && *old)
                     store::count_staged(counters, queue, effect.key.producer_id, **old, -1);
                   store::count_staged(counters, queue, effect.key.producer_id, effect.row, 1);

@@ -36,19 +36,21 @@ struct EraseCursor {
   store::ErasedCounts removed = {};
   // The key of the next timer to examine, or nullopt once all have been.
   std::optional<std::string> next_timer = std::string();
-  // Where the scan of open Kafka transactions resumes: the transactional id, or nullopt once all have been
-  // examined, and the number of its next row. Both are unused before kErasureRow2Version.
+  // Where the search of open Kafka transactions for records to erase resumes: the transactional id, or
+  // nullopt once all have been examined, and the number of its next stored batch. Both are unused while the
+  // cluster's data version is below kErasureRow2Version.
   std::optional<std::string> next_transactor = std::string();
   std::uint64_t next_staged = 0;
   std::uint64_t staged = 0;  // how many records the erasure has removed from open Kafka transactions so far
 };
 BOOST_DESCRIBE_STRUCT(EraseCursor, (), (removed, next_timer, next_transactor, next_staged, staged))
 
-// One step of erasing a partition's timers, uncommitted Kafka records, dead letters, traces and stream state;
-// the broker repeats it until the outcome has a receipt in `row`. The step that finds no more also removes
-// the messages and stores that receipt. The partition need not exist; if it does, it keeps its offsets.
-// Codes: not_found (nothing is known of the queue), conflict (see `whole_partition`), overloaded
-// (kRunningMax), retry (`before` is later than the log's time).
+// One step of erasing a partition's data. The broker repeats the command until the outcome has `row`, the
+// stored receipt of the erasure. Each step removes some timers, uncommitted Kafka records, dead letters,
+// traces and stream state; the step that finds no more removes the messages and stores the receipt. The
+// partition need not exist; if it does, it keeps its offsets.
+// Codes: not_found (nothing is known of the queue), conflict (`whole_partition` is needed), overloaded (too
+// many erasures are running), retry (`before` is later than the log's time).
 struct EraseCommand {
   static constexpr std::size_t kCommandId = 41, kOriginalFields = 5;
   using Outcome = struct EraseOutcome;
@@ -56,14 +58,15 @@ struct EraseCommand {
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::reserve;
   static constexpr std::size_t kRunningMax = 10'000;  // the most erasures that a tenant may have running
   std::string queue, partition;
-  // Set to repeat an erasure after a restore: the original erasure's cutoff time (ErasureRow::before). The
-  // command does nothing if the store has the receipt of that erasure or of a later one. Messages after the
-  // cutoff stay, from the first one that was not made from erased data (see DerivedMessages).
+  // Set when an erasure is run again because a restore from a backup has undone it: the cutoff time of the
+  // original erasure. The command does nothing if the store records that erasure or a later one. Messages
+  // after the cutoff stay, starting with the first that did not come from an erased timer, dead letter or
+  // open transaction (see DerivedMessages).
   std::optional<std::int64_t> before = {};
   EraseCursor cursor = {};
   ColdData cold = {};  // data that the broker has read from disk because an earlier outcome asked for it
-  // Confirms that the whole partition is to be erased. A new erasure needs it in a Kafka topic with numbered
-  // partitions, where one partition has the records of many keys.
+  // The client's confirmation that the whole partition is to be erased. A Kafka topic with numbered
+  // partitions refuses a new erasure without it, because one partition there has the records of many keys.
   bool whole_partition = false;
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
@@ -77,7 +80,7 @@ struct EraseOutcome {
   static constexpr std::size_t kOutcomeId = 36;
   EraseCursor cursor;
   std::optional<store::ErasureRow> row = {};
-  // Data to read from disk before resubmitting; if any, nothing changed.
+  // If not empty, the command changed nothing: the broker must read this data from disk and resubmit it.
   std::vector<ColdRead> cold_reads = {};
 };
 BOOST_DESCRIBE_STRUCT(EraseOutcome, (), (cursor, row, cold_reads))
@@ -93,7 +96,7 @@ inline bool EraseCommand::advance(const Outcome& last) {
 struct ErasureProgressCommand {
   static constexpr std::size_t kCommandId = 42;
   using Outcome = Nothing;
-  // No memory limit refuses the command, because it only replaces one row.
+  // The command is exempt from the tenant's memory quota, because it only replaces one row of the store.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   std::string queue, partition;
   std::int64_t before = 0;
@@ -112,17 +115,19 @@ using ErasureFamily = Family<EraseCommand, ErasureProgressCommand>;
 namespace detail {
 RequestResult<EraseOutcome> plan(Cycle&, const Command&, const EraseCommand&);
 Nothing plan(Cycle&, const Command&, const ErasureProgressCommand&);
-// Returns the timestamp of the partition's last message, or 0. Called before an append, it gives the `after`
-// to pass to note_derived().
+// Returns the timestamp of the partition's last message, or 0. Call it before appending messages, to tell
+// note_derived() the time after which they begin.
 std::int64_t last_message_time(const View& view, std::string_view tenant, std::string_view queue,
                                std::string_view partition);
-// Records that the broker has made messages from stored data, such as timers, which a restore may have
-// brought back after its erasure. The repeated erasure can then remove them too. Call it after appending the
-// messages; it raises `run.through` to the timestamp of the last.
+// Records that the broker has just appended messages that it made from timers, dead letters or open
+// transactions. Those may be erased data that a restore from a backup has brought back; when the erasure is
+// run again, this record lets it remove the messages too. Raises `run.through` to the last message's
+// timestamp.
 void note_derived(Cycle& cycle, const std::string& tenant, std::string_view queue, std::string_view partition,
                   DerivedMessages::Run run);
-// Records that a dead letter was replayed into its own partition, so that an erasure repeated after a restore
-// can remove the new message too. `after` is the partition's last_message_time() before the replay.
+// Records that a dead letter was appended to its own partition again. It may be erased data that a restore
+// from a backup has brought back; when the erasure is run again, this record lets it remove the new message
+// too. `after` is the timestamp of the partition's last message before the append.
 void note_replayed(Cycle& cycle, const std::string& tenant, std::string_view queue,
                    const store::DeadLetterRow& dead_letter, std::int64_t after);
 }  // namespace detail

@@ -154,7 +154,8 @@ class TimerFirePlanner {
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
-    batch.encrypted = true;  // skips the push's encryption check; lacks_encryption() has checked each timer
+    // Bypass the push's check for plaintext in an encrypted queue; each timer has been checked already.
+    batch.encrypted = true;
     batch.times = from.times;
 
     std::uint32_t begin = 0;
@@ -224,7 +225,7 @@ class TimerFirePlanner {
   void move_to_dlq(const Due& due, std::uint32_t attempts, std::string error) {
     store::DeadLetterRow dead_letter;
     const std::size_t ordinal =
-        fire_.push.batches.size() + out_.dead_lettered;  // a UUID seed that no pushed batch has used
+        fire_.push.batches.size() + out_.dead_lettered;  // makes a new partition's UUID unique in the command
     dead_letter.pid = ensure_partition(cycle_, command_, due.timer->queue, due.row.partition, ordinal);
     dead_letter.group = kTimerGroup;
     dead_letter.offset = -1;
@@ -237,8 +238,9 @@ class TimerFirePlanner {
 
     const Uuid id = derived_uuid(command_.request_id, "timer letter", out_.dead_lettered);
     cycle_.emit(DlqInsert{id, command_.tenant, due.timer->queue, std::move(dead_letter)});
-    // An erasure that is repeated after a restore cannot tell this dead letter from that of a timer scheduled
-    // since, and leaves it. Recording it here makes the erasure's receipt report that erased data may remain.
+    // The timer may be erased data that a restore from a backup has brought back. When the erasure is run
+    // again, it cannot tell this dead letter from that of a newer timer, and leaves it. Record the dead
+    // letter, so that the erasure at least reports that erased data may remain.
     note_derived(
         cycle_, command_.tenant, due.timer->queue, due.row.partition,
         {.after = cycle_.now, .oldest = due.row.updated, .newest = cycle_.now, .through = cycle_.now});
@@ -251,9 +253,11 @@ class TimerFirePlanner {
   Cycle& cycle_;
   const Command& command_;
   const TimerFireCommand& fire_;
-  // For each batch of `push_`: when its timers were scheduled, for note_derived().
+  // For each batch of `push_`, the range of times at which its timers were scheduled. It is recorded so that
+  // an erasure can later tell whether the messages came from erased timers.
   std::vector<DerivedMessages::Run> runs_;
-  std::map<std::string_view, std::int64_t> taken_;  // timers counted against maxSize so far, by queue
+  // For each queue, how many timers this command has counted against the queue's message limit, maxSize.
+  std::map<std::string_view, std::int64_t> taken_;
   TimerFireOutcome out_;
   std::vector<Due> due_;
   PushCommand push_;

@@ -26,10 +26,10 @@ inline QueueLabels labels_of_name(std::string_view queue) {
   return labels;
 }
 
-// Returns the task label in the queue's name (`<namespace>.<task>...`) if `priority` is above both the
-// default and the queue's present priority, so that the caller's right to that task can be checked. A client
-// that may use names such as `shop.*` chooses the task freely, and could otherwise starve other namespaces'
-// queues in pops by task.
+// Returns the `<task>` of a queue named `<namespace>.<task>...` if `priority` is above both the default and
+// the queue's present priority. The caller must then check the client's access to that task. A pop can select
+// the queues of all namespaces by task, highest priority first, so a client that is limited to `shop.*` could
+// otherwise starve other namespaces' queues.
 inline std::optional<std::string> task_affected_by_priority(const store::View& view, std::string_view tenant,
                                                             std::string_view queue, std::int64_t priority) {
   const store::QueueRow* row = detail::queue_row(view, tenant, queue);

@@ -39,8 +39,8 @@ const store::GroupRow* group_row(const View& view, std::string_view tenant, std:
 // Returns the partition's queue, or null if the tenant has no such partition.
 const store::Queue* tenants_queue_of(const View& view, std::string_view tenant, Pid pid);
 
-// A lease belongs to one group, so an ack or a streams cycle that has a lease id need not name its group. The
-// next three functions find the group.
+// A lease belongs to one consumer group, so a request that has a lease id, such as an ack, need not name its
+// group. The next three functions find the group from the lease id.
 
 // Returns whether `lease` is the cursor's current lease, which may have expired, or the last one that it
 // released.

@@ -30,7 +30,9 @@ class BatchDuplicateFinder {
 
  private:
   struct Slot {
-    std::uint32_t round = 0;  // the slot is occupied only if this equals round_
+    // The batch that filled this hash table slot. Slots of earlier batches count as empty, so the table needs
+    // no clearing between batches.
+    std::uint32_t round = 0;
     std::uint32_t index = 0;
   };
   std::vector<Slot> slots_;
@@ -45,8 +47,9 @@ struct PushScratch {
   EvictedIdCheck evicted;
 };
 
-// Whether the effects being planned may still be discarded (`tentative`; see TentativeCycle). If so,
-// Cycle::emit() does not add the transaction ids of an append to the deduplication index.
+// Whether the effects (state changes) being planned may still be discarded. In mode `tentative` they may, so
+// Cycle::emit() keeps the transaction ids of appended messages out of the deduplication index. See
+// TentativeCycle.
 enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
@@ -67,9 +70,9 @@ struct Cycle {
   // The planner then undoes the whole command.
   std::optional<RequestError> rejection = {};
   // The earliest creation time that a new partition may get. A sink tells partitions of the same name apart
-  // by time, so this exceeds the timestamps of all partitions that the log entry being planned has deleted
-  // and that a sink mirrors. If that entry sets kDistinctKeyNamesFlag, it is also at least the time in that
-  // flag.
+  // by time, so this is later than the timestamps of every partition that a sink copies and that the current
+  // log entry has deleted. If the entry switches to giving all Kafka keys distinct partition names
+  // (kDistinctKeyNamesFlag), it is also no earlier than the time of that switch.
   std::int64_t partition_created_min = 0;
   CommandBudget* budget = nullptr;   // the memory and work limits of the command being planned
   std::int64_t node_started_at = 0;  // the wall time at which this node started, in µs
@@ -93,7 +96,8 @@ store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::in
 // Emits a new partition of an existing queue, dated no earlier than Cycle::partition_created_min.
 Pid create_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      const Uuid& uuid);
-// Creates the queue and partition if missing. `ordinal` seeds their UUIDs and must be unique in the command.
+// Returns the partition's id, first creating the queue and the partition if they are missing. Their UUIDs are
+// derived from the request id and `ordinal`, so each call for one command must pass a different `ordinal`.
 Pid ensure_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,
                      std::size_t ordinal);
 // The messages of one append. `hashes` identifies them, in the encoding that AppendIds reads.
@@ -126,8 +130,9 @@ std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::u
 struct Rollback {
   std::string reason, error;
 };
-// Plans the push of an all-or-nothing command. Fails if a message is too large or was pushed by an earlier
-// command.
+// Plans the push within an all-or-nothing command, such as a transaction. Returns why the whole command must
+// be undone if the push is refused, a message is too large, or its transaction id is already in the
+// partition.
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
                                  PushOutcome& out);
 
@@ -150,8 +155,8 @@ std::optional<RequestError> check_kafka_group(const View& view, std::string_view
                                               std::string_view queue, std::string_view group);
 // Estimates the bytes that setting one cursor adds to a log entry.
 std::uint64_t position_bytes(const Position& position);
-// Sets or deletes a group's cursor. `ordinal` is the position's index in the command. Returns false, emitting
-// nothing, if the queue is missing.
+// Plans one item of a command that sets or deletes consumer groups' cursors; `ordinal` is the item's index in
+// the command. Returns false, and changes nothing, if the queue does not exist.
 bool plan_position(Cycle& cycle, const Command& command, const Position& position, std::size_t ordinal);
 
 }  // namespace queen::machine::detail

@@ -43,7 +43,8 @@ std::size_t expected_effects(std::span<const Command* const> commands) {
     count += push != nullptr ? push->batches.size() : 1;
     if (const auto* pop = std::get_if<PopCommand>(&command->body)) count += pop->partitions_max;
     if (const auto* ack = std::get_if<AckCommand>(&command->body)) count += ack->items.size();
-    // Besides its appends, a Kafka batch emits a SequenceSet and a TimeRangeSet.
+    // A Kafka batch has two effects besides its appends: one updates the producer's sequence numbers, and one
+    // the index of record timestamps.
     if (const auto* produce = std::get_if<ProduceCommand>(&command->body))
       for (const ProduceBatch& batch : produce->batches) count += batch.push.batches.size() + 2;
   }
@@ -121,7 +122,8 @@ class EntryLimits {
   Bytes scratch_;
 };
 
-// Returns the fields of a request from which the keys of the table are made, for an error message.
+// Returns the names of the request fields that make up a key of the store's table `keyspace`, so that an
+// error can tell the client which fields are too long.
 std::string_view key_fields(store::Keyspace keyspace) {
   using enum store::Keyspace;
   switch (keyspace) {
@@ -197,8 +199,9 @@ std::optional<RecordedOutcome> record_outcome(const Command& command, const Outc
   return recorded;
 }
 
-// Records in the entry that its effects from `first` on belong to the command, or returns why the entry
-// cannot take them. It is the last check of a command, because encoding a large outcome is slow.
+// Adds the command to the log entry, as the owner of the entry's effects (state changes) from index `first`
+// on. Returns an error if they exceed the entry's limits. Call it after all other checks of the command,
+// because it encodes the outcome, which is slow for a large one.
 std::optional<RequestError> add_to_entry(Entry& entry, std::size_t first, const Command& command,
                                          const Outcome& outcome, EntryLimits& limits) {
   const std::span<const Effect> effects = std::span(entry.effects).subspan(first);
@@ -297,16 +300,17 @@ struct Planner::State {
   PushScratch push;
   std::int64_t last_now_us = 0;    // the timestamp of the last call of plan(), even if it produced no entry
   std::uint64_t searched_ids = 0;  // transaction ids that the acks of all commands so far have compared
-  StepLimits left;                 // what remains of the limits given to the current call of plan()
-  // The index of the last planned entry and the id allocators and timestamps after it, until it is applied.
+  StepLimits left;                 // what the current call of plan() may still spend, such as memory
+  // Set while the newest log entry that the planner has built is not yet applied: its index, and the id
+  // counters and timestamps from which the next entry must continue.
   std::optional<std::pair<EntryIndex, LogState>> in_flight;
   // The ids of the commands in the entry being planned.
   boost::unordered_flat_set<Uuid, UuidHash> request_ids;
   // The bytes of memory that each planned but unapplied entry adds to each tenant's usage.
   std::map<EntryIndex, std::map<std::string, std::int64_t>> growth;
 
-  // Returns the planner's total work so far: the rows read and written, plus the transaction ids that acks
-  // have searched, converted to rows.
+  // Returns a measure of the planner's CPU work so far: the number of store rows read and written, where
+  // every 32 transaction ids that acks have compared count as one row.
   std::uint64_t work() const {
     constexpr std::uint64_t kIdsPerRow = 32;
     return overlay.operations() + searched_ids / kIdsPerRow;
@@ -324,8 +328,8 @@ struct Planner::State {
     if (bytes > 0) left.free_bytes -= bytes;
   }
 
-  // Charges an outcome, which stays in memory until its client has received it, to the budget for responses.
-  // Returns an error if the outcome is large and the budget is spent.
+  // Counts a command's result against the memory budget for responses that clients have not yet received.
+  // Returns an error if that budget is used up, unless the result is small.
   std::optional<RequestError> charge_result(const Outcome& outcome) {
     if (left.result_bytes_max == 0 && result_bytes(outcome) > ResponseBudget::kSmallBytesMax)
       return RequestError{ErrorCode::memory_pressure, ResponseBudget::kExhausted};
@@ -353,9 +357,9 @@ struct Planner::State {
     const LogState log_before = cycle.log;
     overlay.savepoint();
 
-    // A client repeats a push that a full queue has refused. Each attempt would leave stale slots for the
-    // same ids in the deduplication index, which slows their lookups. So if a queue has a maxSize, the
-    // command is planned in tentative mode, in which its ids are indexed only once it is accepted.
+    // If a queue has a size limit (maxSize), use tentative mode, which adds the command's transaction ids to
+    // the deduplication index only once the command is accepted. Clients retry a push that a full queue has
+    // refused, and each attempt would otherwise leave stale index entries that slow the lookups of those ids.
     const BacklogLimit backlog(overlay, command);
     cycle.mode = backlog.applies() ? CycleMode::tentative : CycleMode::final;
     Outcome outcome = plan_body(cycle, command);

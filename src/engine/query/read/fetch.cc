@@ -86,8 +86,8 @@ RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntr
   auto batch = limits.log_only ? read_log(at, entry.offset, most) : read_with_base(at, entry.offset, most);
   if (!batch) return log_error(batch.error());
   if (!*batch) {
-    // The requested offset was removed during the read. Report that, with the partition's new start offset
-    // from `at`.
+    // The requested offset was removed from the log during the read. Report OFFSET_OUT_OF_RANGE with the
+    // partition's new start offset, which the read has stored in `at`.
     describe(at, entry, result);
     return {};
   }
@@ -250,8 +250,9 @@ Task<RequestResult<OffsetEntryResponse>> Reader::offset_of(const std::string& te
   const auto found = earlier_in_base(at, entry.since_us, *in_log);
   if (!found) co_return log_error(found.error());
 
-  // If the partition's oldest messages are in the lake, its first offset is known only when this search began
-  // at or before the earliest time there. Otherwise report 0 as a lower bound.
+  // Report the partition's start offset if its oldest messages are in the lake. The offset that this search
+  // by time has found is that start only if the search began at or before the lake's earliest timestamp.
+  // Otherwise report 0 as a lower bound.
   if (history)
     out.log_start =
         entry.since_us <= history->range.times.from ? std::min(found->offset, history->range.end) : 0;

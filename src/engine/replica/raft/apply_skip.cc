@@ -29,8 +29,9 @@ EntryIndex checkpoint_of(const qlog::RecoveryReport& report) {
   return EntryIndex{report.last_index - report.entries_to_replay};
 }
 
-// Encodes the journal file that saves the new end of the log before the log is rewritten. It uses the format
-// of a Raft append, whose decoder checks that the entries are safe to write.
+// Encodes the entries that will replace the end of the log, for a journal file from which the replacement can
+// be finished after a crash. The format is that of a Raft append message, whose decoder checks that the
+// entries are safe to write.
 Bytes encode_skip_journal(const LogSuffix& suffix) {
   RaftMessage append;
   append.kind = RaftMessage::Kind::append;
@@ -74,8 +75,8 @@ Result<LogSuffix> load_skip_journal(const RaftDirectory& directory, const qlog::
   return Error{Errc::corrupt, fmt::format("{} is damaged or does not match the log", path)};
 }
 
-// Advances `stamp`, the record trailer with the previous entry's term and the cluster's secret, past `entry`
-// of `term`, so that it is right for the next entry.
+// Every log record ends with a stamp: the previous entry's term and the cluster's secret. Updates `stamp` for
+// the entry that follows `entry`, whose term is `term` and which may set a new secret.
 void pass_entry(qlog::Stamp& stamp, std::uint64_t term, BytesView entry) {
   stamp.previous_term = term;
   if (const auto bytes = machine::membership_in(entry))
@@ -200,8 +201,9 @@ Result<LogSuffix> skipped_suffix(RaftDirectory& directory, const SkipsByTerm& sk
   return suffix;
 }
 
-// Checks the entries named in QUEEN_RAFT_APPLY_SKIP, builds the new end of the log, saves it in the journal
-// file and returns it. The result is empty if there is nothing to replace.
+// Prepares to replace the log entries that the operator has asked to skip (QUEEN_RAFT_APPLY_SKIP) with
+// placeholders. Returns the new log from the first placeholder on, after saving it in a journal file in case
+// of a crash. The result is empty if there is nothing to replace.
 Result<LogSuffix> begin_skip(RaftDirectory& directory, const store::View& store, qlog::QueueLogs& logs) {
   SkipsByTerm skips;
   for (const EntryToSkip& skip : directory.settings.apply_skip) {

@@ -215,9 +215,10 @@ void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
 
 void RaftReplica::receive_raft(RaftMessage& message) {
   context_.consensus->set_abstains(has_other_directory());
-  // A member that was readmitted after losing data may still have an old log. When it rejects an append,
-  // clear its hint of where that log ends, so that the leader sends a snapshot. Continuing the old log would
-  // never succeed, because is_from_predecessor() drops acknowledgments of entries before the readmission.
+  // Make the leader send a snapshot to a member that was readmitted after losing data, if it rejects an
+  // append and reports a log that ends before its readmission. Clearing the reported end has that effect.
+  // Sending the missing entries would never succeed, because this node ignores that member's acknowledgments
+  // of entries from before the readmission (is_from_predecessor()).
   if (message.kind == RaftMessage::Kind::append_response && message.reject &&
       message.reject_hint < peers_.added(message.from).value)
     message.reject_hint = message.log_term = 0;
@@ -307,8 +308,9 @@ void RaftReplica::on_durable(std::uint64_t number) {
 void RaftReplica::found_cluster() {
   auto membership = discovery_.take_founding_membership();
   if (!membership) return;
-  // If recovery has truncated only entries of term 1, that is, a torn first entry, clear the record that
-  // acknowledged entries may be lost. No client's write is ever acknowledged in term 1.
+  // When recovery truncates the log, the node records that it may have lost acknowledged entries (`doubt`).
+  // Clear that record if only term 1 was affected: the loss was then a torn write of the cluster's first
+  // entry, and no client's write is ever acknowledged in term 1.
   const Doubt doubt = state_.hard.doubt.term > 1 ? state_.hard.doubt : Doubt{};
   const HardState state{.term = std::max<std::uint64_t>(state_.hard.term, 1),
                         .vote = state_.hard.vote,

@@ -25,7 +25,8 @@ struct Peer {
 // A log entry that the operator has asked to skip, in QUEEN_RAFT_APPLY_SKIP, because no node can apply it.
 struct EntryToSkip {
   EntryIndex index;
-  // The digest that the entry must have, as machine::entry_digest() returns it; empty = not checked.
+  // The hash that the entry must have (machine::entry_digest()), which guards against skipping the wrong
+  // entry; empty = not checked.
   std::string digest;
 };
 

@@ -29,7 +29,8 @@ struct StoredObject {
   OffsetRanges offsets;
   std::optional<std::int64_t> min_ts, max_ts;  // range of the records' timestamps, µs; unset without records
   std::uint64_t undecoded = 0;                 // number of binary values that have no decoded JSON
-  // Whether a record needs the optional Parquet columns for a message's key, headers and binary value.
+  // True if some record of the object needs the optional Parquet columns, which hold a message's key, headers
+  // and binary value.
   bool message_columns = false;
 };
 

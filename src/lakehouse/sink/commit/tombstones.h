@@ -24,10 +24,11 @@ Tombstone parse_tombstone(std::string key, std::string_view json);
 // Makes one KV call per queue, plus one.
 Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& calls, std::string sink);
 
-// The broker records in a KV row the first offset that leaves an old partition after the sink's start,
-// `since_us`. This lowers `mirrored_from` of the ranges in `removed` to those offsets, so that they can be
-// reported as lost. Call it after the listing of partitions that found the ranges, and only before the
-// partitions' start offsets (the baseline) are stored.
+// Finds which offsets of `removed` left the log after the sink started at `since_us`, and so count as lost.
+// For a partition that is older than the sink, the broker records the first such offset in a KV row. Each
+// range's `mirrored_from`, below which no loss is reported, is lowered to that offset.
+// Call it after the listing of partitions that found the ranges, and only until the sink has stored the
+// partitions' initial start offsets (the baseline).
 Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
                                                 std::span<RemovedRange> removed);
 

@@ -8,12 +8,13 @@
 
 namespace queen::sink {
 
-// Takes the erased offsets out of a range that has left the log, because they are not lost. Returns false if
-// none are left.
+// Shrinks `range`, offsets that left the log before the sink copied them, to exclude those that were erased
+// on request, which must not be reported as lost. Returns false if no offset remains.
 bool trim_erased(const QueueContext& context, OffsetRange& range);
 
-// The KV row that announces an upload, `intent`, has no room for all offsets if there are many partitions.
-// Returns an upper bound on how many of the records that it counts but does not list have been erased since.
+// Before an upload, the sink describes it in a KV row, `intent`. With many partitions, the row has the total
+// number of records but room for only some of their offsets. Returns an upper bound on how many of the
+// records whose offsets it omits have since been erased on request.
 std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& intent);
 
 }  // namespace queen::sink

@@ -20,8 +20,8 @@ class ErasureSync {
  public:
   ErasureSync(SinkContext& sink, Interrupt& interrupt) : sink_(sink), interrupt_(interrupt) {}
 
-  // Writes the broker's new erasures to the bucket, and repeats those in the bucket that the broker may lack.
-  // Returns false if something failed.
+  // Records the broker's new erasures of partitions in the bucket, and has the broker run again those
+  // recorded there that a restore from a backup may have undone. Returns false if something failed.
   Task<bool> step() {
     if (document_.secret.empty()) {
       const bool loaded = co_await load();
@@ -77,16 +77,16 @@ class ErasureSync {
   Task<bool> record_new() {
     struct Due {
       ErasureRecord record;
-      std::int64_t before = 0;  // the erasure's time limit in the broker, which identifies it in reports
+      std::int64_t before = 0;  // the erasure's cutoff time, which identifies it in reports to the broker
       bool derived_kept = false;
     };
     std::vector<Due> records;
     sink_.calls.erasures()->each(
         store::kErasures.prefix(store::ErasureStage::running, sink_.tenant),
         [&](store::ErasureKey key, const store::ErasureRow& row) {
-          // Skips, for now, an erasure that is being repeated after a restore, until all erasures in the
-          // bucket have been repeated. A later erasure of the same partition may supersede it, which saves a
-          // scan of the table.
+          // Postpone an erasure that was run again after a restore until all those recorded in the bucket
+          // have been. A later erasure of the same partition may supersede it, which saves a scan of the
+          // lake's table.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
             records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
@@ -103,15 +103,15 @@ class ErasureSync {
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
       const auto noted = co_await sink_.calls.erase(std::move(progress));
       if (!noted) co_return failed(format_error("erasure", noted.error()));
-      // Schedules another read of the bucket's erasures, because only that advances the stored time up to
-      // which the broker is known to have them all.
+      // Schedule another read of the erasures recorded in the bucket. Only such a read advances
+      // `known_before`, the stored time before which the broker is known to have run them all.
       replay_due_ = true;
     }
     co_return true;
   }
 
-  // Writes the object that records an erasure to the bucket, unless it exists. An erasure that was repeated
-  // from the bucket already has one, perhaps with another signature.
+  // Writes the object that records an erasure to the bucket, unless it exists. It does if the broker learnt
+  // of the erasure from the bucket after a restore; that object is kept even if its signature differs.
   Task<bool> store_record(ErasureRecord& record) {
     if (interrupt_.stopping()) co_return false;
     const std::string key = folder_ + erasure_name(record);
@@ -135,9 +135,9 @@ class ErasureSync {
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 
-  // Repeats the erasures that are recorded in the bucket and that the broker may lack after a restore. The
-  // folder that was last read is read too, because a broker that is restored with a new key prefix finds the
-  // erasures since its backup under the old prefix.
+  // Has the broker run again the erasures that are recorded in the bucket, because a restore from a backup
+  // may have undone them. If the sink's key prefix has changed, the previous prefix is read too, because the
+  // erasures since the backup are recorded there.
   Task<bool> replay() {
     if (document_.folder != folder_) {
       const bool read = co_await replay_folder(document_.folder);
@@ -199,8 +199,8 @@ class ErasureSync {
     if (record->before >= document_.signed_from &&
         record->signature != erasure_signature(*record, document_.secret))
       co_return ignored(key, "this sink did not sign it; if it is genuine, erase the partition again");
-    // Ignores an erasure of a queue that this sink does not copy and no other sink has copied.
-    // has_other_lake() is told to exclude the sink "", which does not exist, so it considers every sink.
+    // Ignore an erasure of a queue that this sink does not copy and no sink has ever copied. The last
+    // argument of has_other_lake() names a sink to leave out; "" leaves out none.
     if (!sink_.unit.mirrors(record->queue) &&
         !sink_.calls.erasures()->has_other_lake(sink_.tenant, record->queue, ""))
       co_return ignored(key, "no sink has mirrored its queue; if it is genuine, erase the partition again");
@@ -224,9 +224,10 @@ class ErasureSync {
   const std::string folder_ = erasures_folder(sink_.unit.prefix, sink_.tenant);
   ErasureSyncDocument document_;
   bool replay_due_ = true, replayed_ = false;
-  // For each bucket folder, the key of the last erasure that was repeated, where a retry continues.
+  // For each folder of erasure records in the bucket, the key of the last one processed. A retry resumes
+  // there.
   std::map<std::string, std::string> after_;
-  std::int64_t newest_ = 0;  // time of the newest erasure that was repeated from the bucket
+  std::int64_t newest_ = 0;  // cutoff time of the newest erasure read from the bucket and run again
 };
 
 }  // namespace

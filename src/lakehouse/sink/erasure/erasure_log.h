@@ -7,9 +7,9 @@
 
 namespace queen::sink {
 
-// Writes the broker's erasures of partitions to the bucket, and repeats those that the broker lacks. Runs on
-// the sink's executor until `interrupt` stops. BrokerCalls::erasures() must not be null. Calls `maintain`
-// with each queue, even a deleted one, whose table has records to erase.
+// Records the broker's erasures of partitions in the bucket, and has the broker run again any that a restore
+// from a backup has undone. Runs on the sink's executor until `interrupt` stops. BrokerCalls::erasures() must
+// not be null. Calls `maintain` with each queue, even a deleted one, whose table has records to erase.
 Task<void> sync_erasures(SinkContext& sink, Interrupt& interrupt,
                          std::function<void(const std::string&)> maintain);
 

@@ -19,8 +19,9 @@ using store::LakeErasureState;
 // turn.
 constexpr std::int64_t kErasureSliceUs = 120 * kSecondUs;
 
-// Returns the erasures that can now be applied to the table: they are recorded in the bucket, and all records
-// that they cover have already reached the lake.
+// Returns the requests to erase a partition that can now be applied to the table. Such a request is recorded
+// in the bucket, and its cutoff time is at most `complete_through`, up to which the sink has copied the
+// queue.
 std::vector<TableErasure> due_erasures(const QueueContext& context, std::int64_t complete_through) {
   std::vector<TableErasure> due;
   for (const auto stage : {store::ErasureStage::running, store::ErasureStage::kept})
@@ -43,9 +44,9 @@ Task<bool> report_erasure(QueueContext& context, const TableErasure& erasure, La
       sink.calls.erasures()->has_other_lake(sink.tenant, context.queue, sink.unit.sink))
     state = LakeErasureState::incomplete;
 
-  // If this erasure was repeated after a restore, looks for a marker in the bucket. An earlier restored
-  // broker leaves one if it may have copied messages derived from the erased data into the table. The erasure
-  // is then reported as incomplete.
+  // If this erasure was run again after a restore from a backup, look for a marker object in the bucket. A
+  // broker that was restored earlier leaves one if erased data, such as a timer, may have become new messages
+  // that can reach the table. The erasure is then reported as incomplete.
   const auto row = sink.calls.erasures()->find(sink.tenant, context.queue, erasure.partition);
   if (state == LakeErasureState::erased && row && row->repeats != 0 && !row->derived_kept) {
     const ErasureRecord record{context.queue, erasure.partition, row->repeats};
@@ -153,8 +154,8 @@ class ErasureScan {
       changed = changed || erasure != earlier;
     }
 
-    // The commit has the operation `erase` even if no live file had a record to erase, because the files of
-    // older Iceberg snapshots may have some, and only this operation drops those snapshots.
+    // Mark the commit as an `erase` even if the table's current files had no record to erase. The files of
+    // older Iceberg snapshots may have some, and only an `erase` commit drops those snapshots.
     if (changed) draft_.operation = Operation::erase;
     co_return result_;
   }
@@ -163,8 +164,8 @@ class ErasureScan {
   struct Target {
     TableErasure* erasure;
     std::int64_t requested_at = 0;
-    // The time before which rows of other partitions may have the erased partition's name as their key; unset
-    // if none can.
+    // Before this time, an earlier queue of the same name may have stored the data to erase in other
+    // partitions, with the erased partition's name as the message key. Unset if there was no such queue.
     std::optional<std::int64_t> keys_elsewhere_before = {};
     bool key_remains = false;
     std::int64_t unreadable_from = INT64_MAX;
@@ -175,8 +176,9 @@ class ErasureScan {
     }
   };
 
-  // Rewrites the files that may have erased records, oldest first, until the time limit or the limit on files
-  // per commit is reached. Returns the earliest time of the files that it has not reached.
+  // Rewrites the table's files that may have records to erase, oldest first, until the time limit or the
+  // limit on files per commit is reached. Returns the earliest record timestamp in the files that it has not
+  // reached.
   Task<std::int64_t> scan() {
     const std::int64_t until = draft_.context.now_us() + kErasureSliceUs;
     const std::vector<PageEntry>& pages = draft_.inventory.pages;
@@ -233,26 +235,27 @@ class ErasureScan {
   bool take_erased(const lake::Record& record) {
     const auto target = targets_.find(record.partition);
     if (target == targets_.end() || record.ts >= target->second.erasure->before) return false;
-    // After a restore, an erasure may cover times after its request, to catch messages that the restored
-    // broker derived from erased data. A row of those times that the restore removed from the log predates
-    // that broker, so it is not such a message, and is kept.
+    // When an erasure is run again after a restore from a backup, its cutoff may be later than the original
+    // request, to catch messages that the restored broker made from erased timers or dead letters. Keep a
+    // record that is newer than the request but was written before the restore: it cannot be one of those.
     if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
       return false;
     ++target->second.dropped;
     return true;
   }
 
-  // Returns whether rows of the times [first, last] may be from an earlier queue of this name, which kept the
-  // erased entity's records in other partitions. A log that a restore has replaced may have had such a queue
-  // at any time.
+  // Returns whether records with timestamps in [first, last] may come from an earlier queue of this name,
+  // which stored the data to erase in other partitions. That is also assumed for the periods that a restore
+  // from a backup has discarded, because the broker does not know which queues existed then.
   bool may_be_elsewhere(const Target& target, std::int64_t first, std::int64_t last) const {
     if (!target.keys_elsewhere_before || first >= target.requested_at) return false;
     const auto overlaps = [&](const AbandonedSpan& span) { return span.from <= last && first < span.to; };
     return first < *target.keys_elsewhere_before || std::ranges::any_of(draft_.pointer.abandoned, overlaps);
   }
 
-  // For a row that is not erased, notes whether its message key is the name of an erased partition. That
-  // erasure then ends as incomplete.
+  // Checks whether a record that stays in the table has the name of an erased partition as its message key,
+  // and may come from an earlier queue of this name. It may then hold data that should have been erased, so
+  // that erasure is reported as incomplete.
   void note_key(const lake::Record& record) {
     const std::optional<BytesView> key = MessageContent::of(record.payload).key;
     if (!key) return;
@@ -268,8 +271,8 @@ class ErasureScan {
     note(std::string(kHashedKeyPrefix) + hex_lower(xxh3_128(*key).view()));
   }
 
-  // Keeps the progress of the `concerned` erasures from passing the time `from`, at which a file is
-  // unreadable.
+  // Called when a file with records from the time `from` on cannot be read. Saves the error, and keeps the
+  // erasures that `concerned` selects from counting the table as clean beyond that time.
   void hold_up(FunctionRef<bool(const Target&)> concerned, std::int64_t from, const RunStop& why) {
     if (result_) result_ = tl::unexpected(why);
     for (auto& [name, target] : targets_)
@@ -279,7 +282,8 @@ class ErasureScan {
   Draft& draft_;
   std::vector<TableErasure>& erasures_;
   std::map<std::string_view, Target> targets_;  // the erasures that this scan serves, by partition name
-  std::int64_t earliest_end_ = INT64_MAX;  // the earliest end time among the files that this scan has read
+  // Of the files that this scan has read, the earliest timestamp at which one's records end.
+  std::int64_t earliest_end_ = INT64_MAX;
   bool has_generated_names_ = false;
   JobResult<void> result_;  // the first error that the scan of the files has met
 };

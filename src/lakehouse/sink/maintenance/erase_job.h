@@ -26,9 +26,9 @@
 
 namespace queen::sink {
 
-// Tells the broker which erasures have had their records removed from the table, and for which the old files
-// are deleted too. The files that windows up to number `swept_k` removed have been deleted. Call it in every
-// round of maintenance, before any job.
+// Tells the broker which erasures have had their records removed from the table, and which have also had the
+// replaced files deleted from the bucket. The caller has deleted the files that the commits up to number
+// `swept_k` took out of the table. Call it in every round of table maintenance, before any job.
 Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);
 
 // Rewrites the table's files that have erased records, for some minutes at most. A file that cannot be read

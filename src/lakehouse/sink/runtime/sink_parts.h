@@ -57,9 +57,10 @@ struct SinkParts {
   // Tenant sink definitions and the cipher for their secrets. Without a control plane, no tenant sink runs.
   ControlPlanePort* control_plane = nullptr;
   const crypto::PayloadCipher* cipher = nullptr;
-  // Called on the executor once the default tenant's sink has stored its start time and the queues that it
-  // copies in the KV store, has failed to, or is on standby. It may be called again. If a node serves
-  // requests only after this call, the sink overlooks no new queue, even after a crash.
+  // Called on the executor when the default tenant's sink has registered, by writing its start time and its
+  // list of queues to the KV store. Also called if that fails or the sink is on standby, and possibly more
+  // than once. A node should serve requests only after this call; the sink then misses no new queue, even
+  // after a crash.
   std::function<void()> on_registered;
 };
 

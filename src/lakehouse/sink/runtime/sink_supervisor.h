@@ -72,7 +72,8 @@ class SinkSupervisor {
   Interrupt interrupt_;
   StatusBoard board_;
   std::unique_ptr<Instance> instance_;
-  // The sink is stopped because this node is no voter for the tenant, or does not serve it.
+  // True while the sink is stopped because this node does not serve the tenant, or is not a voter in the
+  // tenant's Raft group.
   bool off_duty_ = false;
   mutable Mutex mutex_;
   UnitState state_ GUARDED_BY(mutex_);  // the sink's status; status() fills in the uptime

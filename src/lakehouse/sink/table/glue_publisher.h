@@ -21,8 +21,8 @@ class GluePublisher {
   // `context` must outlive this object.
   explicit GluePublisher(QueueContext& context);
 
-  // Starts to update Glue in the background if the last commit, `pointer`, has changed or a check is due. The
-  // queue's owner calls it after each step of its work.
+  // Starts a background update of the table's entry in AWS Glue if `pointer`, the sink's last commit, has
+  // changed or a periodic check is due. The task that copies the queue calls it after each step of its work.
   void follow(const Committed& pointer);
   // Returns whether an update of Glue is running, or updates have been failing for less than
   // GlueSettings::wait_us.
@@ -39,11 +39,12 @@ class GluePublisher {
 
   QueueContext& context_;
   const GlueTable table_;
-  // Window number and Iceberg metadata location of the last commit that Glue should show.
+  // The sequence number and the Iceberg metadata location of the commit that Glue should point to.
   std::pair<std::uint64_t, std::string> wanted_;
   bool changed_ = false;  // there has been a new commit since the last update of Glue began
   Backoff backoff_;
-  // Monotonic times at which Glue is next checked, and by which delayed requests to it must have ended.
+  // Monotonic times: when the table's entry in Glue is next checked, and until when a request that was
+  // delayed in the network may still overwrite that entry.
   std::int64_t due_us_ = 0, late_requests_end_us_ = 0;
   std::optional<std::int64_t> failing_since_us_;
   std::stop_source stop_;

@@ -20,21 +20,22 @@
 
 namespace queen::sink::detail {
 
-// What PartitionTable::merge() needs to know to process one page of a listing of the queue's partitions.
+// What merge() needs to know about one page of the broker's list of the queue's changed partitions.
 struct PageContext {
   std::int64_t safe_time = 0;
   std::uint64_t attempt = 0;
-  bool from_log_start = false;         // read partitions without a saved offset from their first retained one
-  std::optional<std::int64_t> t_prev;  // start time of the open window, before this page was processed
-  bool inherited = false;  // an earlier run of the sink may have committed records of the listed partitions
-  // After a restore from a backup, the time from which the lake may lack records that no manifest reports as
-  // lost.
+  bool from_log_start = false;  // read partitions without a saved offset from their first retained one
+  // The time before which all records were committed to the lake, or skipped, when this page arrived.
+  std::optional<std::int64_t> t_prev;
+  bool inherited = false;  // the sink may have copied records of these partitions before it last started
+  // After a restore from a backup, the lake may lack records from this time on that the sink has not yet
+  // reported as lost.
   std::int64_t unreported_from = kForever;
 };
 
-// The last complete listing of the queue's changed partitions.
+// Identifies the last time that the sink read all pages of the broker's list of changed partitions.
 struct CompletePass {
-  std::uint64_t attempt = 0;  // number of the attempt that completed the listing; 0 = none yet
+  std::uint64_t attempt = 0;  // the listing's sequence number, counting unfinished ones; 0 = none yet
   std::int64_t safe_time = kNever;
 };
 
@@ -57,28 +58,29 @@ class PartitionTable {
   std::uint64_t restored_bytes() const {
     return restored_bytes_ + log_.count(Use::restored) * PositionLog::kEntryBytes;
   }
-  // Drops the offsets restored from a checkpoint's PositionLog whose partitions no longer exist. Call after
-  // all partitions have been listed.
+  // Drops the read offsets, loaded from the sink's checkpoint, of the partitions that no longer exist. Call
+  // it after the broker has listed all partitions of the queue.
   void forget_undiscovered() { log_.erase_restored(); }
   // Once more than `count` partitions have their full state in memory, idle ones keep only their read offset.
   void limit_rows(std::size_t count) { rows_max_ = count; }
   void merge(const ChangedRow& row, const PageContext& page);
-  // Processes the deleted partitions that the last page of a listing reports. Records older than `t_prev` are
-  // already committed to the lake, or skipped.
+  // Processes the deleted partitions that the broker reports on the last page of its list of changed
+  // partitions. Records older than the time `t_prev` are already committed to the lake, or skipped.
   void merge_tombstones(const ChangedPage& page, std::int64_t t_prev);
   // Buffers the fetched records whose timestamps are within `wanted`. Older records are already in the lake
   // and are dropped; newer ones stay unread. `issued_at` is the broker's latest reported time when the fetch
   // was issued.
   void apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry, TimeRange wanted,
                    std::int64_t issued_at);
-  // Makes the partition fetchable again after a failed call.
+  // Called when a request to the broker for this partition has failed, so that it can be fetched again.
   void release(Partition& partition);
-  // Sets the partition's read offset to the result of a search by timestamp. `offset` is nullopt if the
-  // search failed.
+  // Sets the offset at which the sink reads the partition to `offset`, which the broker has looked up by
+  // timestamp; nullopt means that the lookup failed. `issued_at` is as for apply_fetch().
   void apply_seek(Partition& partition, std::uint32_t generation, std::optional<std::uint64_t> offset,
                   std::int64_t issued_at);
   void unpark_all();
-  // Called when the queue was deleted. Marks every unread record as lost, and ignores the reads in flight.
+  // Called when the queue was deleted. Marks the records that the sink has not yet fetched as lost, even if a
+  // fetch of them is in flight.
   void drop_unread(std::int64_t safe_time);
 
   // Returns the timestamp before which the records of all partitions have been read, or nullopt if there are
@@ -98,20 +100,21 @@ class PartitionTable {
   // Returns whether the buffered records older than `cap` have a total size of at least `target`. `target`
   // must be the same in every call, because a negative result is cached.
   bool fills(std::uint64_t target, std::int64_t cap) const;
-  // Returns the earliest end time at which the buffered records before it have a total size of `target`, or
-  // kForever if that takes every record.
+  // Returns the earliest time such that the buffered records older than it total at least `target` bytes, or
+  // kForever if that takes every buffered record.
   std::int64_t size_end(std::uint64_t target) const { return cut_at_weight(buffered_, target).next; }
-  // Removes and returns the contents of a window: the buffered records older than bounds.t_end, and the
-  // offset ranges to report as lost. A range is kept for a later window if it follows a record that stays
-  // buffered, or if its partition was created after this window.
+  // Removes and returns what the sink commits next as one unit (a window): the buffered records older than
+  // bounds.t_end, and the offset ranges to report as lost. A range waits for a later commit if it follows a
+  // record that stays buffered, or if its partition was created after this window.
   WindowPlan take_window(const WindowBounds& bounds);
-  // Drops the buffered records with a timestamp of `from` or later, to be read again. Keeps those that the
-  // broker's log is known to have no more.
+  // Drops the buffered records with a timestamp of `from` or later, to be fetched again. Records that are
+  // known to be gone from the broker's log stay buffered, because they could not be fetched again.
   void evict_from(std::int64_t from);
-  // Adds offset ranges that left the log before they reached the lake, for a later window to report.
+  // Adds offset ranges that left the log before they reached the lake, for a later commit to report as lost.
   void keep_lost(std::vector<LostRange> lost);
-  // Adds offset ranges that have left the log, but may already be in the lake. take_window() reports them as
-  // lost, unless take_unverified_lost() has taken them for checking.
+  // Adds offset ranges that are gone from the broker's log, but that the sink may have copied earlier. The
+  // next commit reports them as lost, unless the caller first takes them with take_unverified_lost() to check
+  // them against the lake.
   void keep_unverified_lost(const OffsetRanges& lost);
   std::vector<RemovedRange> take_unverified_lost() { return std::exchange(unverified_lost_, {}); }
   bool has_unverified_lost() const { return !unverified_lost_.empty(); }
@@ -119,15 +122,16 @@ class PartitionTable {
   bool buffers_removed_records() const;
   bool has_lost(std::int64_t created_before = kForever) const;
   const OffsetRanges& verified_lost() const { return lost_; }
-  // Returns how many records were still in the log, but below the offset at which the sink began to read
-  // their partition.
+  // Returns how many records the sink has left out on purpose: they were still in the log, but below the
+  // offset at which it began to read their partition.
   std::uint64_t skipped() const { return skipped_; }
-  // Frees the state of the partitions whose records are all committed and older than `t_end`: that of deleted
-  // partitions always, and that of the others if there are more than limit_rows() allows.
+  // Frees the memory of partitions whose records are all in the lake and older than `t_end`. Deleted
+  // partitions are always dropped. The others are reduced to their read offset, but only if more partitions
+  // are in memory than limit_rows() allows.
   void prune(std::int64_t t_end);
   Checkpoint positions(std::uint64_t k, std::int64_t t_end);
-  // Returns a checkpoint with the read offsets of the idle partitions, of which nothing else is kept in
-  // memory, or nullopt if there are no such partitions.
+  // Returns a checkpoint, for commit number `k` ending at time `t_end`, of just the idle partitions, for
+  // which only the read offset is kept in memory. Returns nullopt if there are none.
   std::optional<Checkpoint> idle_positions(std::uint64_t k, std::int64_t t_end);
   void on_positions_stored() { log_.on_stored(); }
   Baseline baseline(std::int64_t created_before) const;
@@ -169,16 +173,17 @@ class PartitionTable {
     // The partitions with unread records, by the time up to which they have been read: those that need a
     // search for their start offset, those that can be fetched, and those that wait to retry a fetch.
     PartitionOrder seeking, reading, parked;
-    // Fully read partitions that may not yet be known to be read up to the time of the last complete listing.
+    // Partitions with no unread records, which queue_frontier() must still examine. It drops each one once a
+    // complete list of changed partitions from the broker shows that nothing was added to it.
     std::unordered_set<Partition*> caught_up;
   } open_;
   PartitionOrder buffered_;  // the partitions with buffered records, by their oldest buffered timestamp
-  // Caches fills(): the buffered records older than this time are known not to fill a window.
+  // Caches a negative result of fills(): the buffered records older than this time are below the target size.
   mutable std::int64_t unfilled_cap_ = kNever;
   std::vector<LostRange> lost_;
   std::vector<RemovedRange> unverified_lost_;
-  // The end offsets, by partition id, of the partitions that the current listing found recreated under the
-  // same name. The listing reports their deletion only on its last page.
+  // The end offsets, by partition id, of deleted partitions whose name has been reused. They are kept while
+  // the broker's list of changed partitions is read, because only its last page reports the deletions.
   std::unordered_map<std::string, std::uint64_t> replaced_;
   std::uint64_t skipped_ = 0;
   std::uint64_t weight_ = 0;

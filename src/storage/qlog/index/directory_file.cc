@@ -18,8 +18,8 @@ DirectoryRow decode_row(BytesView bytes) {
   return wire::BinaryReader<>(bytes).next<DirectoryRow>();
 }
 
-// Returns whether `row` may come after `before` in the file. Within a partition, offsets, file ids and
-// timestamps all ascend.
+// Returns whether `row` may follow `before` in an index over many log files. Its rows are sorted by
+// partition, and within a partition, offsets, log file ids and timestamps all ascend.
 bool follows(const DirectoryRow& before, const DirectoryRow& row) {
   if (before.pid != row.pid) return before.pid < row.pid;
   return before.end <= row.first_offset && before.file_id < row.file_id &&

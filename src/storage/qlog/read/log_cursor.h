@@ -35,8 +35,8 @@ class LogCursor {
   const LogPosition& position() const { return at_; }
 
  private:
-  // resume() finds the file and byte at which to start reading, and advance() moves on from the end of a
-  // file. Both return false at the end of the log.
+  // resume() finds the log file and the byte at which to start reading. advance() moves to the next file when
+  // the current one is exhausted. Both return false at the end of the log.
   Result<bool> resume();
   bool advance();
   void enter(const SealedFile& file, std::uint64_t position);

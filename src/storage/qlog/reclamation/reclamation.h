@@ -46,12 +46,13 @@ class ReclamationHost {
     static constexpr std::uint64_t kWholeLog = UINT64_MAX;
     LogId log;
     Pid pid;
-    std::uint64_t end = 0;  // an offset, at least 1; the records that end at or below it have expired
+    // The partition's log records whose messages are all below this offset have expired. At least 1.
+    std::uint64_t end = 0;
     bool operator==(const Release&) const = default;
   };
-  // Returns which records have expired since the last call, or nullopt if that is unknown, in which case
-  // every file is scanned again. look_up() must already reflect them. The end of a lease or a dead letter
-  // that kept a record need not be reported.
+  // Returns the ranges of log records that have expired since the last call, so that only their files are
+  // scanned; nullopt if that is unknown, and every file must be. look_up() must already show them as expired.
+  // A record that was kept only for a lease or a dead letter need not be reported again when that ends.
   virtual std::optional<std::vector<Release>> take_releases() { return std::nullopt; }
   // Returns the *recovery floor*: the highest entry that neither recovery nor another replica needs any more.
   // Only files with no later entry are reclaimed. Never decreases.
@@ -63,8 +64,8 @@ class ReclamationHost {
 
   // Returns false once the node has failed or is stopping, which ends the reclamation work in progress.
   virtual bool should_continue() = 0;
-  // While this is true, idle_pass() seals all active files but small ones regardless of their age, so that
-  // their space can be reclaimed.
+  // Returns whether the disk is short of space. If so, idle_pass() seals the log files that are being written
+  // without waiting for their age limit, except small ones, so that their space can be reclaimed.
   virtual bool disk_is_full() { return false; }
   // Called before reclamation copies `bytes` of live records to a new file. Returns false if the disk has no
   // room for the copy, which postpones it. Unlike the other methods, it may wait for the disk.

@@ -152,9 +152,9 @@ class Recovery {
     return before_cut ? before_cut({.first = {merged.truncate_from}, .synced = {merged.synced}}) : Status();
   }
 
-  // Prepares the removal of damaged entries that had been synced. They can be in sealed files, which may be
-  // truncated only after a marker file records that intent. So the logs are analysed again as if the marker
-  // existed, and then it is written.
+  // Prepares to truncate the logs at a damaged entry that had been synced. That may cut into sealed files,
+  // which recovery allows only if a marker file on disk requests the truncation. So this analyses the logs
+  // again as if the marker existed, and then writes the marker.
   Status request_cut(const std::vector<LogId>& logs, Analysis& found) {
     if (auto done = announce_cut(found.merged); !done) return done;
     auto requested = analyse(logs, found.merged.truncate_from, false);
@@ -164,9 +164,9 @@ class Recovery {
     return request_truncation(disk(), root(), EntryIndex{found.drop_from});
   }
 
-  // Returns a record with the index and term of the last entry that recovery keeps. It is saved with the copy
-  // of the truncated bytes, so that a repair by the cluster knows which entry they follow. Returns no bytes
-  // if no repair will read the copy.
+  // Encodes a log record with the index and term of the last entry that recovery keeps. It is saved beside
+  // the copy of the bytes that recovery truncates, so that the cluster can later rebuild the entries that
+  // followed it. Returns no bytes if no such repair will read the copy.
   Bytes base_of_cut(const Analysis& found) const {
     Record stub{.kind = RecordKind::entry_stub, .seq = found.merged.truncate_from - 1, .body = {}};
     Bytes bytes;
@@ -185,8 +185,8 @@ class Recovery {
   // volume can start.
   Status keep_cut(const Analysis& found, const std::vector<CutBytes>& cuts) {
     const Options& options = shared_->options;
-    // Even if no bytes are truncated, save the index and term of the last entry kept. A repair would
-    // otherwise mistake what an earlier recovery saved for the most recent loss.
+    // Save the index and term of the last entry kept, even if no bytes are truncated. The cluster's repair of
+    // lost entries reads the newest save, and would otherwise take an earlier recovery's for this one's.
     const Bytes base = base_of_cut(found);
     if ((cuts.empty() && base.empty()) || options.cut_directory.empty()) return {};
 

@@ -34,8 +34,8 @@ class HoleSearch {
 
     const auto bounded = find_end();
     if (!bounded) return bounded.error();
-    // If nothing shows that committed records are missing and the logs are not open yet, report nothing to
-    // repair. The bytes may be a torn write, which recovery deals with.
+    // The unreadable bytes are not known to hold committed records. If recovery has not yet run (the file's
+    // length is unknown), report no damage: they may be a torn write, which recovery truncates.
     if (!*bounded && extent_.bytes == 0) return std::optional<Hole>();
     if (!*bounded)
       return Error{Errc::busy, fmt::format("{} byte {}: the damaged records may not be committed yet",
@@ -90,8 +90,8 @@ class HoleSearch {
     }
   }
 
-  // Finds where the damaged range ends, and the last entry index that it may have held. Returns false if
-  // nothing shows that committed records are missing.
+  // Finds the byte at which the damaged range of the log file ends, and the last entry index that it may have
+  // held. Returns false if there is no proof that the range held committed records.
   Result<bool> find_end() {
     if (!marker_) {
       const auto last = last_marker(*hole_.file, readable_);
@@ -143,7 +143,7 @@ class HoleSearch {
   Hole hole_;
   // The byte at which the file's records should end, and the smaller of that and the file's actual size.
   std::uint64_t end_ = 0, readable_ = 0;
-  std::uint64_t complete_seq_ = 0;  // the last entry index that is complete before the damaged range
+  std::uint64_t complete_seq_ = 0;  // the last entry known to have no record in or after the damaged range
   // The cluster's secret that ends every record. It tells a real record after the damaged range from bytes in
   // a payload.
   std::optional<std::uint64_t> marker_;
@@ -192,7 +192,8 @@ Result<std::optional<Hole>> QueueLogsImpl::find_hole(LogId id, std::uint32_t fil
   if (*hole && !reported) shared_->damage.scrubbed(key, (*hole)->begin, "damaged record");
   if (*hole || !reported) return hole;
 
-  // The file was reported as damaged and is now whole, so discard the report and everything cached about it.
+  // The log file was reported as damaged but now reads without error. Discard that report, and the file's
+  // index and cached data, which may predate the repair.
   if (sealed) remove_index(shared_->disk, shared_->options.directory, extent);
   shared_->drop(key);
   return hole;

@@ -44,7 +44,7 @@ struct RecordKey {
   bool operator==(const RecordKey&) const = default;
 };
 
-// What the search for damage knows about a log file apart from its contents.
+// Identifies a log file to search for damage, and says which bytes and entries it is expected to have.
 struct FileExtent {
   LogId log;
   std::uint32_t file_id = 0;
@@ -74,7 +74,9 @@ struct Hole {
   // The message records that the file's index places in the damaged range, by byte position. Nullopt without
   // a valid index.
   std::optional<std::vector<detail::IndexRecord>> indexed;
-  bool may_pad = true;  // whether the repair may write padding for records that the sender has reclaimed
+  // Whether the repair may fill with padding the space of records that the other replica no longer has,
+  // because they had expired.
+  bool may_pad = true;
 };
 
 // Reads the file and returns its first hole (a range in which committed records are unreadable), or nullopt
@@ -87,15 +89,17 @@ Result<std::optional<Hole>> find_hole(disk::Disk& disk, const std::string& root,
 // repair), unavailable.
 Result<std::vector<FileExtent>> suspect_files(disk::Disk& disk, const Options& options,
                                               const DurableState& durable);
-// Removes the index of a sealed file after the file was repaired, because padding may have replaced some of
-// the indexed records.
+// Removes the index of a sealed log file that was repaired from another replica. The index may name expired
+// records that the other replica no longer had, and that the repair has replaced with padding.
 void remove_index(disk::Disk& disk, const std::string& root, const FileExtent& extent);
 
 // The records that one replica has in one log for a range of entry indexes. They are sent in pages to a
 // replica that repairs its copy.
 struct RecordRange {
-  Bytes records;               // valid records in log order; a page never ends within an entry
-  bool intact = true;          // the sender lacks only records that it has reclaimed or not yet received
+  Bytes records;  // valid records in log order; a page never ends within an entry
+  // False if the sender may have lost some of the requested records. If true, any missing record was
+  // reclaimed as no longer needed, or has not reached the sender yet.
+  bool intact = true;
   std::uint64_t next_seq = 0;  // the entry index at which the next page begins; 0 = this is the last page
 };
 // The files that a log must have, with their lengths (0 = unknown). The directory alone cannot tell a file
@@ -108,11 +112,12 @@ Result<RecordRange> read_record_range(disk::Disk& disk, const std::string& root,
                                       const ExpectedFiles& expected, std::uint64_t first_seq,
                                       std::uint64_t last_seq, const Bounds& bounds = {});
 
-// Overwrites the damaged bytes `hole` with another replica's records of the same entries, `range`.
-// `committed` is what the sender knew to be committed before it read them. Later records are used only if
-// `term_at`, which gives the terms of this replica's entries, shows that they are the same. Records that the
-// sender has reclaimed are dead, and become padding. Returns false, and writes nothing, if the records do not
-// suffice. Durable on return; a crash leaves a smaller hole. Errors: full, unavailable.
+// Overwrites the damaged bytes `hole` with `range`, another replica's records of the same entries. That
+// replica knew the entries up to `committed` to be committed before it read them. A record of a later entry
+// is used only if its term matches this replica's, as given by `term_at`. Records that the other replica has
+// reclaimed are no longer needed, and become padding.
+// Returns false, and writes nothing, if the records do not suffice. Durable on return; a crash leaves a
+// smaller hole. Errors: full, unavailable.
 Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex committed,
                        const std::function<std::uint64_t(EntryIndex)>& term_at);
 

@@ -20,7 +20,7 @@ namespace queen::store {
 
 enum class KeyEncoding : std::uint8_t {
   by_type,
-  raw,    // a string that is not escaped, and so extends to the end of the key
+  raw,    // a string stored unescaped and unterminated, so it must be the key's last field
   count,  // a number that is not negative: a length byte, then its significant bytes in big-endian order
 };
 template <auto Field>

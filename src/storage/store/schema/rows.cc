@@ -186,8 +186,8 @@ void as_uuid(RowReader& in, std::string& text) {
   text = last_uuid.text;
 }
 
-// Stands in a row's layout for a field whose value follows from the row's flags. Encoding writes nothing, and
-// decoding assigns `value`.
+// Encodes or decodes a field that is not stored, because the row's flags determine its value. Encoding writes
+// nothing, and decoding assigns `value`.
 void implied(RowWriter&, const auto&, const auto&) {}
 void implied(RowReader&, auto& field, const auto& value) {
   field = value;

@@ -56,7 +56,8 @@ BOOST_DESCRIBE_STRUCT(QueueCounters, (),
 struct BacklogCounters {
   struct Count {
     std::int64_t messages = 0;
-    Pid end = kPidEnd;  // the partitions from this id on are not yet included in `messages`
+    // `messages` covers only the partitions with an id below this one; the others have yet to be counted.
+    Pid end = kPidEnd;
     auto operator<=>(const Count&) const = default;
   };
   // The backlog of each registered consumer group, sorted by group id.
@@ -91,7 +92,8 @@ struct Partition {
   QueueId queue;                  // the partition's queue, which always exists
   std::int64_t last_offset = -1;  // offset of the newest message; -1 if the partition has never had one
   std::int64_t log_start = 0;     // first offset that is retained
-  // Deduplication has forgotten the ids of the messages below this offset. At most log_start.
+  // Deduplication has forgotten the transaction ids of the messages below this offset. Ids may outlive their
+  // messages, so this is at most `log_start`, the first retained offset.
   std::int64_t txns_start = 0;
   // The metadata of the appends (one per push) that end below this offset is evicted from memory.
   std::int64_t rows_start = 0;
@@ -139,8 +141,9 @@ std::int64_t charged_partition_bytes(std::string_view name);
 inline constexpr std::int64_t kReadyEntryBytes = 24;
 std::int64_t charged_bytes(const QueueCounters& counters);
 
-// Returns whether a cursor has no lease or retry state, which is usual once its group has caught up. It may
-// still have a position, its last acknowledged lease and the state of its rate limit.
+// Returns whether a cursor has no lease and no state for retries, as is usual once its consumer group has
+// caught up. An idle cursor may still have a committed offset, the last lease that it released, and the state
+// of its rate limit.
 bool is_idle(const CursorRow& cursor);
 
 }  // namespace queen::store

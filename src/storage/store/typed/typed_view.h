@@ -64,8 +64,8 @@ class TypedView {
   // each_cursor() visits the cursors of a partition in the order of their groups' names.
   using VisitCursor = FunctionRef<bool(const Group& group, const CursorRow& cursor)>;
   virtual void each_cursor(Pid pid, VisitCursor visit) const = 0;
-  // A Claim names a leased cursor. next_claim() returns the one with the lowest partition id from `from` on
-  // that holds `lease`, which may have expired.
+  // A Claim identifies a cursor that holds a lease. next_claim() finds the cursor that holds `lease`, even if
+  // it has expired, in the partition with the lowest id that is at least `from`.
   struct Claim {
     Pid pid;
     GroupId group;

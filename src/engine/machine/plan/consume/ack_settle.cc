@@ -53,8 +53,9 @@ bool keeps_dead_letter(const AckTarget& target, const AckItem& item) {
 struct BatchSettler {
   const AckTarget& target;
   const PerItem<ResolvedAck>& resolved;
-  bool retries_exhausted = false;     // the batch had used up its retryLimit before this ack
-  const ResolvedAck* held = nullptr;  // the message at which settle_from() has blocked the partition, if any
+  bool retries_exhausted = false;  // the batch had used up its retryLimit before this ack
+  // The message, if any, that has failed its last attempt and now blocks the partition.
+  const ResolvedAck* held = nullptr;
 
   void add_dead_letter(Settlement& out, const ResolvedAck& message) const {
     if (keeps_dead_letter(target, *message.item))
@@ -73,8 +74,8 @@ struct BatchSettler {
     std::int64_t settled = resolved[head].offset - 1;
     for (std::size_t i = head; i < resolved.size(); ++i) {
       const ResolvedAck& message = resolved[i];
-      // The cursor passes messages that the ack does not name only if it reports a later message as
-      // `completed`.
+      // This ack leaves out some messages before this one. They count as completed only if the ack reports
+      // this message or a later one as `completed`; otherwise the committed offset stops before them.
       if (message.offset > settled + 1 && last_completed < message.offset) return settled;
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
@@ -177,8 +178,8 @@ Settlement settle_leased(const AckTarget& target, const PerItem<ResolvedAck>& re
   return out;
 }
 
-// Computes the result of an ack without a live lease. `completed` items advance the cursor. The first nack
-// and all later items are ignored.
+// Computes the new cursor for an ack that has no unexpired lease. The committed offset advances over the
+// messages reported as `completed`. The first nack and everything after it are ignored.
 Settlement settle_unleased(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
   assert_unsettled(target, resolved);
   Settlement out{.cursor = target.cursor, .dead_lettered = {}};

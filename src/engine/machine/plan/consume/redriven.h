@@ -22,46 +22,49 @@ namespace queen::machine::detail {
 // twice.
 bool is_of_current_group(const View& view, const store::DeadLetterHead& dead_letter);
 
-// Points a copy of a stored cursor at the group's lowest redriven message, by setting `committed` just before
-// it, so that the usual pop and ack code handles that message. The cursor must have `redrive` and no live
-// lease.
+// Sets `committed`, in a copy of a stored cursor, to just before the group's first redriven message (a dead
+// letter queued for redelivery), so that the usual pop and ack code handles that message next. The cursor's
+// field `redrive` must be set, and it must have no unexpired lease.
 void turn_to_redriven(const View& view, Pid pid, std::string_view group, store::CursorRow& row);
 
-// Stores a cursor that a pop or ack has changed. If it points at redriven messages, this deletes those that
-// it has passed, and restores its committed offset among the partition's unread messages.
+// Stores a cursor that a pop or ack has changed. If its `committed` was moved back to redeliver dead letters,
+// this deletes those that it has now passed, and restores the group's real committed offset.
 void emit_head_cursor(Cycle& cycle, CursorSet&& set);
 
-// After a seek back, a group can complete a message that it failed before. This function deletes the group's
-// dead letters and redriven rows for the delivered messages that `set` commits, so that no redrive repeats
-// them. `before` and `set.row` are the old and new cursor in the form that to_head_cursor() gives; call it
-// before emit_head_cursor(). `completed` returns false for a message that has just failed again, whose rows
-// stay.
+// After seeking back, a group can complete a message that it failed before. For the delivered messages that
+// `set` commits, this deletes the group's dead letters, including those queued for redelivery, so that they
+// are not delivered again. A message for which `completed` returns false has just failed again, and keeps
+// them.
+// `before` and `set.row` are the old and new cursor, both converted by to_head_cursor(). Call this before
+// emit_head_cursor() stores the cursor.
 void forget_failures(
     Cycle& cycle, const store::Queue& queue, const store::CursorRow& before, CursorSet& set,
     FunctionRef<bool(std::int64_t offset)> completed = [](std::int64_t) { return true; });
 
-// Returns whether committing the offsets `first` to `last` would delete too many of the group's dead letters
-// and redriven messages for one command. Only an ack without a lease needs this check, because it can commit
-// a million messages at once.
+// Committing an offset deletes the group's dead letter for it, even one queued for redelivery. Returns
+// whether committing `first` to `last` would delete too many for one command. Only an ack without a lease
+// needs this check, because it can commit a million messages at once.
 bool passes_too_many_failures(Cycle& cycle, Pid pid, std::string_view group, std::int64_t first,
                               std::int64_t last);
 
-// Visits the group's redriven messages from offset `from` on, in order, until `visit` returns false.
+// Visits the group's dead letters that are queued for redelivery (redriven), in order from offset `from`,
+// until `visit` returns false.
 void each_redriven(const View& view, Pid pid, std::string_view group, std::int64_t from,
                    FunctionRef<bool(std::int64_t offset, const store::RedrivenHead& row)> visit);
 
-// Returns whether the group has a redriven message at `offset` whose row holds the payload itself, instead of
-// referring to the log.
+// Returns whether the group has a dead letter queued for redelivery at `offset` that has its own copy of the
+// payload, instead of referring to the log.
 bool has_redriven_copy(const View& view, Pid pid, std::string_view group, std::int64_t offset);
-// For a redriven message that has failed again: copies the payload and ids that its row holds into the new
-// dead letter. Returns false if there is no such row, or it has no payload.
+// Called when a redelivered dead letter fails again. If it had its own copy of the payload, copies that and
+// the message's ids into the new `dead_letter`; otherwise returns false.
 bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 
-// Deletes up to `limit` of the group's redriven messages, and ends a lease on them. Returns their number.
+// Deletes up to `limit` of the group's dead letters that are queued for redelivery, and ends any lease on
+// them. Returns how many it deleted.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
-// For a group that is being deleted: turns its redriven messages back into dead letters, because they may
-// have no other copy. Returns how much of the row budget `limit` it has spent; a message with a large payload
-// counts as several.
+// Turns the messages that a group has queued for redelivery (redriven) back into ordinary dead letters.
+// Called when the group is deleted, because they may have no other copy. Handles up to `limit` messages and
+// returns how many; one with a large payload counts as several.
 std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
                             std::size_t limit);
 

@@ -17,12 +17,12 @@ class EvictedIdCheck {
   // it is null, every id may be.
   explicit EvictedIdCheck(const EvictedIdFilter* filter) : filter_(filter) {}
 
-  // Sets the offset of each queried transaction id that `answers`, the results of earlier lookups on disk,
-  // show to be a duplicate. For each id that may have been evicted and has no current answer, it records a
-  // lookup for take_lookups().
+  // Checks pushed transaction ids against the old ones that are kept only on disk. `answers` has the results
+  // of the disk lookups so far; for each duplicate that they show, the original's offset goes into `offsets`.
+  // Ids that still need a lookup are saved for take_lookups().
   void find(const IdQuery& query, const IdAnswers& answers, FoundOffsets& offsets);
-  // Returns the transaction ids that find() has needed looked up on disk since the last call. If there are
-  // any, the results of find() were incomplete, and the command must be undone.
+  // Returns and forgets the transaction ids that must be looked up on disk. If there are any, find() may have
+  // missed duplicates, so the command must be undone and retried with the results.
   std::vector<IdLookup> take_lookups() { return std::exchange(lookups_, {}); }
 
  private:

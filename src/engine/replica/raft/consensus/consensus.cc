@@ -100,9 +100,9 @@ bool Consensus::State::may_vote(const RaftMessage& request) const {
 }
 
 // Returns how far this node's vote for the candidate of `request` can be trusted, given that the node may
-// have lost entries. Normally the candidate's log is compared with Doubt::synced, the last index synced
-// before the loss. That is skipped if the entry's term is unknown and this log has reached the index again,
-// because Raft's own check that the candidate is up to date then covers the index.
+// have lost entries. Normally this checks that the candidate has the last entry that this node synced before
+// the loss. The check is skipped if that entry's term is unknown and this node's log is that long again;
+// Raft's own rule, that the candidate's log must be as up to date as the voter's, then covers it.
 Ballot Consensus::State::ballot_for(const RaftMessage& request) const {
   Doubt open = doubt;
   if (tail.synced_term == 0 && open.synced <= core.log().last()) open.synced = {};

@@ -19,7 +19,7 @@ inline constexpr std::int64_t kTickUs = 10'000;
 struct Doubt {
   // An upper bound on the terms of the entries that recovery truncated; 0 if no entries may be missing.
   std::uint64_t term = 0;
-  // Before the log was truncated, the entries up to this index are known to have been synced.
+  // The last entry that is known to have been on disk (fsynced) before recovery truncated the log.
   EntryIndex synced;
   bool operator==(const Doubt&) const = default;
 };
@@ -106,8 +106,8 @@ class Consensus {
   // ticks.
   void tick();
   enum class Received : std::uint8_t {
-    ok,            // the message was processed, or ignored as the protocol requires
-    lost_entries,  // the leader knows that this node had entries that it no longer has
+    ok,            // the Raft message was processed, or ignored as the protocol requires
+    lost_entries,  // this node lacks entries that it had acknowledged to the leader
     contradicted,  // the leader has another entry in place of a committed one; the node must stop
   };
   Received receive(const RaftMessage& message);
@@ -129,16 +129,16 @@ class Consensus {
   // The state of the repair that restores the entries that recovery has truncated from this node's log. See
   // repair/tail_repair.h.
   struct Tail {
-    // True until the repair has heard every voter. Meanwhile this node neither sends nor counts the votes of
-    // nodes that may have lost entries.
+    // True until every voter has answered this node's request for the log entries that it lost. Meanwhile
+    // this node neither sends nor counts votes that come from a node that may have lost entries.
     bool pending = false;
     // The term of the last entry that is known to have been synced before the truncation (Doubt::synced); 0 =
     // unknown.
     std::uint64_t synced_term = 0;
-    // The last entry of the log before it was truncated. Once this entry is durable with `end_term`, nothing
-    // is missing.
+    // The index at which the log ended before recovery truncated it. Once the node again has a durable entry
+    // there with the term `end_term`, it has recovered all that it lost.
     EntryIndex end = {};
-    // The term of the entry `end`; 0 if it is unknown where the log ended before it was truncated.
+    // The term of the log's last entry before recovery truncated it; 0 if that entry is unknown.
     std::uint64_t end_term = 0;
   };
   void set_tail(const Tail& tail);

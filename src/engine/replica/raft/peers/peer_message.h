@@ -106,8 +106,8 @@ struct TailRequest {
 BOOST_DESCRIBE_STRUCT(TailRequest, (), (id, query))
 struct TailResponse {
   std::uint64_t id = 0;
-  // Never 0. It changes when the sender restarts or writes entries, and the pages fetched before are then out
-  // of date.
+  // Identifies the state of the sender's log; never 0. It changes when the sender restarts or writes entries,
+  // which tells the receiver that the pages of records that it fetched earlier are out of date.
   std::uint64_t version = 0;
   qlog::TailPage page;
 };
