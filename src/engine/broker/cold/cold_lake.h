@@ -21,17 +21,17 @@ class ColdLake {
   // the log retains, and otherwise nullopt.
   std::optional<query::PartitionHistory> history_for(const machine::ColdRead& lookup) const;
 
-  // Each serve() reads from the lake the offset ranges that the planner has asked for in `lookups`, and adds
-  // the results to the command's ColdData. It leaves in `lookups` what must still be read from the log. After
-  // an error, a pop can still be submitted, and passes over the partitions that failed. The error is that of
-  // the last failed partition.
+  // Reads from the lake the offset ranges in `lookups`, which planning the command needs, and attaches the
+  // results to the command. Like every serve(), it leaves in `lookups` what must still be read from the log.
+  // If partitions fail, it returns the last error; the pop can still be submitted, and skips those
+  // partitions.
   Task<RequestResult<void>> serve(machine::PopCommand& pop, const machine::PopOutcome& asked,
                                   std::vector<machine::ColdRead>& lookups);
   // Reads from the lake the offset ranges that an ack needs. Also attaches copies of the messages that may
   // become dead letters, because the log no longer has those messages.
   Task<RequestResult<void>> serve(machine::AckCommand& ack, std::vector<machine::ColdRead>& lookups);
-  // For commands other than pops and acks: answers from the lake only those `lookups` that search for an
-  // offset by time.
+  // Serves commands other than pops and acks. Of the reads in `lookups`, it answers from the lake only the
+  // searches for an offset by time, and adds the results to `facts`.
   Task<RequestResult<void>> serve(machine::ColdData& facts, std::vector<machine::ColdRead>& lookups);
 
   // Searches the lake for the messages of an ack that the planner failed because their transaction ids are

@@ -119,8 +119,9 @@ struct ClaimReader {
   const PopCall& pop;
   const RecentMessages::Copy& recent;
   ColdLake::Claimed& from_lake;
-  // False if the in-memory copy `recent` has all the leased messages. The pop then runs on its client's
-  // thread, which must not wait for the disk, and reading from `recent` fails only if memory is damaged.
+  // Whether messages may be read from the log on disk. False if the in-memory copy `recent` has all the
+  // leased messages, because the pop then runs on its client's thread, which must not wait for the disk.
+  // Reading from `recent` fails only if memory is damaged.
   const bool may_read_log;
   const std::uint64_t allowance;    // the bytes that the response may have
   const std::uint64_t group_bytes;  // the length of the consumer group's name in JSON
@@ -139,8 +140,9 @@ struct ClaimReader {
     const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
     const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
 
-    // Use the messages from the lake if that read succeeded, and otherwise read from this node. Even after a
-    // failure of the lake that can succeed, because the node keeps dead letters that are being redelivered.
+    // Use the messages that were read from the lake, if any, and otherwise read from this node. The local
+    // read is worth trying even if the lake has failed, because the node has copies of the dead letters that
+    // are being redelivered.
     const auto lake_read = from_lake.find(claim.pid);
     const bool asked_lake = lake_read != from_lake.end();
     const bool in_lake = asked_lake && lake_read->second;
@@ -229,9 +231,9 @@ bool PopFlow::should_queue_up(const PopCall& pop) const {
   const bool has_time = pop.stop_claiming_at - context_.clock.mono_us() > 10 * kWakeStepUs;
   if (!has_time || pop.pinned || !waiters_.has_parked(pop.name, pop.group)) return false;
   const ReadyPartitions ready = ready_partitions(reader_.store(), pop.name, pop.group, log_time_us(), 1);
-  // A pop whose group has a rate or concurrency limit never skips its first attempt, which tells it when to
-  // retry. Only the oldest waiting pop of such a group has a retry timer, so if that pop did not know the
-  // time, all the others would be delayed.
+  // A pop whose group has a rate or concurrency limit always tries to lease before it waits, because the
+  // attempt tells it when to retry. Only the group's oldest waiting pop has a retry timer, so if that pop did
+  // not know the time, all the others would be delayed.
   return ready.count == 0 && !ready.paced;
 }
 
@@ -327,8 +329,9 @@ Task<std::optional<PopResponse>> PopFlow::wait_for_messages(PopCall& pop, const 
                                                             const PopOutcome& outcome) {
   pop.paced = outcome.paced;
   const bool was_in_line = std::exchange(pop.in_line, !pop.pinned || outcome.throttled);
-  // A pop of a single partition that stops waiting in line with its group's other pops may have used up a
-  // wake-up that was meant for any of them, so it wakes the next one.
+  // A pop that names a partition waits in line with its group's other pops only while a group-wide limit
+  // stops it. On leaving the line it wakes the next pop, because it may have used up a wake-up that was meant
+  // for any of them.
   if (was_in_line && !pop.in_line) waiters_.wake_oldest(pop.name, pop.group, 1);
 
   // If its group has a rate or concurrency limit, a woken pop waits again, without submitting a command, for
@@ -490,7 +493,7 @@ Task<std::optional<RequestResult<PopResponse>>> PopFlow::deliver(const PopCall& 
   machine::ReleaseCommand trim = trim_claims(body, response);
   if (trim.pids.empty() && trim.truncated.empty() && trim.settled.empty()) co_return response;
 
-  // Respond only after the cursors are updated, so that the next pop starts behind the delivered messages.
+  // Respond only after the cursors are updated. Otherwise the client's next pop could get the same messages.
   machine::Command command{pop.name.tenant, submitter_.new_request_id(), std::move(trim)};
   const auto trimmed = co_await submitter_.run_once(std::move(command));
   if (!trimmed) co_return trimmed.error();
@@ -538,8 +541,8 @@ Task<RequestResult<void>> PopFlow::dead_letter_exhausted(const PopCall& pop, con
     auto failure = failure_of(co_await run_ack(submitter_, command));
     if (!failure) continue;
 
-    // A client does not expect a memory limit to fail a pop, so say in the error that the limit refused a
-    // dead letter.
+    // A pop has to store a dead letter here, so a memory limit can fail it. Clients do not expect that of a
+    // pop, so the error explains it.
     if (failure->code == ErrorCode::memory_pressure || failure->code == ErrorCode::memory_quota_exceeded)
       failure->error.insert(0, "the next message has used up its retries, and cannot become a dead letter: ");
     submitter_.unreadable_queues().record(body, part.claim.pid, *failure);

@@ -15,9 +15,9 @@ namespace queen::broker {
 // store lock.
 class IdReader {
  public:
-  // Reads the transaction ids that were appended in the interval of log time that `run` gives, and that a
-  // queue still needs. All appends of that interval must have been applied. The arguments must outlive the
-  // reader.
+  // Reads the transaction ids of the messages appended from `run.from_us` until `run.until_us`, except those
+  // that are too old to matter for deduplication. All appends of that interval must have been applied. The
+  // arguments must outlive the reader.
   IdReader(const ReplicaContext& context, const RunInfo& run)
       : context_(context), run_(run), cutoffs_(id_cutoffs(context)) {}
 

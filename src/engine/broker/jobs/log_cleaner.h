@@ -50,7 +50,8 @@ class LogCleaner {
   CleanerStatus status() const { return {passes_, removed_, written_, due_}; }
 
  private:
-  // The state of the cleaner while this node leads. A new leader starts with an empty one.
+  // The waiting, running and failed compactions of Kafka partitions while this node leads. A new leader
+  // starts with none.
   struct Term {
     // The partitions that wait for compaction, by tenant. An empty list is removed.
     std::map<std::string, std::deque<Pid>> waiting;

@@ -107,8 +107,8 @@ class RetentionScanner {
   struct Proposal {
     machine::RetentionMove move;
     bool more = false;
-    // The timestamp of the oldest batch whose deduplication hashes remain after this removal, that is, the
-    // batch at txns_start.
+    // The timestamp of the oldest batch of messages whose transaction ids will still be remembered for
+    // deduplication after this retention command.
     std::optional<std::int64_t> hashes_at;
   };
   using PolicyCache = std::unordered_map<store::QueueId, Policy>;

@@ -50,9 +50,10 @@ Task<void> TimerFiring::run(Job& job) {
   hold_ = Hold::none;
 
   const query::EncryptionKeys keys(deps_.cipher, deps_.state);
-  // The node may have started from an old copy of its disk, which still has timers that a client has since
-  // erased. The S3 sink repeats such erasures from the record in its bucket, so the timers of its queues do
-  // not fire before this time. The wait is short, so that an unreachable bucket cannot stop timers.
+  // Timers of queues with an S3 sink do not fire before this time. The node may have started from an old copy
+  // of its disk, with timers that a client has since had erased, and the sink needs time to reapply the
+  // erasures that are recorded in its bucket. The wait is short, so that an unreachable bucket cannot stop
+  // timers.
   const std::int64_t erasures_until_us = deps_.clock.mono_us() + 5 * kSecondUs;
   WaitingTimers waiting;
   // If the last batch removed or rescheduled a timer, look for the next batch at once. Otherwise wait for a

@@ -34,7 +34,7 @@ struct BucketStats {
   OpCounts ops;
   LagSum loop;
   GaugeSamples gauges;
-  std::uint64_t parked = 0;  // the highest number of pops that were waiting for messages in any row
+  std::uint64_t parked = 0;  // the most pops that were waiting for messages in any sample of this period
   std::int64_t last_seen_us = 0;
   bool has_node_row = false;
 

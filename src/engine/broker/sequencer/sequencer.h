@@ -113,7 +113,9 @@ class Sequencer {
     bool unconfirmed = false;
     // Counts the KV values in `outcome` against the memory budget for responses.
     ResponseBudget::Charge charge = nullptr;
-    EntryIndex depends_on{};  // the newest entry that `outcome` may depend on
+    // The newest log entry whose changes `outcome` may reflect. The outcome is not sent before that entry is
+    // applied.
+    EntryIndex depends_on{};
   };
   // An entry that is proposed and not yet applied, with the outcomes that are sent once it is applied.
   struct InFlight {

@@ -48,8 +48,8 @@ CleaningLimit cleaning_limit(const store::View& view, Pid pid, const CleaningPol
   const store::Queue& queue = *view.queue(partition.queue);
   CleaningLimit out{partition.last_offset, now_us - policy.lag_us_min + 1};
 
-  // Compaction waits for the sink named in the option retentionSinkHold, even if that sink has not started
-  // and registered yet.
+  // Compaction leaves alone the records that the S3 sink named in the queue's option retentionSinkHold has
+  // yet to copy, even if that sink has not started.
   if (queue.row && !queue.row->retention_sink_hold.empty())
     out.before_us = std::min(out.before_us, limits_hold(view, queue, now_us).from_us);
   for (const std::string& sink : sinks_mirroring(view, queue.tenant, queue.name))

@@ -40,16 +40,17 @@ inline std::string sink_document_key(std::string_view sink, std::string_view que
   return sink_key("s3:" + std::string(sink) + ":", queue, ":" + std::string(document));
 }
 
-// A sink announces that it copies all queues, or one, with a KV row whose key is this prefix, or
-// mirror_prefix(), followed by the sink's name. The broker then writes a tombstone row for that sink when it
-// removes a partition.
+// A sink announces that it copies all queues by writing a KV row with the key `mirror:*:<sink>`; for a single
+// queue the prefix is mirror_prefix(). Whenever the broker removes a partition of such a queue, it leaves the
+// sink a KV row that describes the partition (a tombstone).
 inline constexpr std::string_view kMirrorAllPrefix = "mirror:*:";
 inline std::string mirror_prefix(std::string_view queue) {
   return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
 
-// Returns the prefix of the KV keys (derived_key()) that record, for each partition of the queue, which
-// messages the broker has made from stored data such as timers (DerivedMessages in erasures.h).
+// Returns the prefix of the KV keys, one per partition of the queue, that record which messages the broker
+// itself has pushed, for example by firing timers. After a restore from a backup, those may contain data that
+// was erased (DerivedMessages in erasures.h).
 inline std::string derived_prefix(std::string_view queue) {
   return "derived:" + hex_lower(xxh3_128(queue).view()) + ":";
 }

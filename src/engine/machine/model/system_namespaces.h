@@ -113,8 +113,9 @@ inline constexpr std::array kSystemNamespaces{
     // The progress of `queenctl lake restore`. If a row were deleted, the restore would push its records
     // again, and the sink would add them to a lake that already has them.
     SystemNamespace{.name = kRestoreNamespace, .access = detail::kForAdmins},
-    // The KV rows of the access rules. Only writes that take access away are exempt from resource limits, so
-    // that a client that fills a node can be stopped. They add at most 1,000 empty rows.
+    // The KV namespace of the access rules. A write that takes access away is exempt from resource limits, so
+    // that a client that is filling a node can be stopped. Such writes add at most 1,000 rows, each with no
+    // grants. Other writes are not exempt.
     SystemNamespace{.name = kAccessNamespace,
                     .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve}},
     detail::in_reserved_tenant(kProxyMetaNamespace),       // this KV namespace has only two rows

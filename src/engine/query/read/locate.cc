@@ -239,8 +239,8 @@ class Reader::NewestScan {
   const Resume& resume_;
   // The newest messages found so far, with the oldest of them at the front.
   std::vector<MessageLocation> heap_;
-  // For each queue id: the partition whose messages in the lake may be the newest, paired with the time at
-  // which that partition's log starts.
+  // By queue id: the latest time at which the log of any partition starts, and that partition. The lake has
+  // the messages before that time, so its newest ones may be in this partition.
   std::map<std::uint64_t, std::pair<std::int64_t, Pid>> latest_;
 };
 

@@ -37,8 +37,8 @@ class QueueCounter {
     Backlog* backlog;
     Pid pid;
     std::int64_t first = 0, end = 0;
-    // If set, the backlog consists of the messages from this time on, and their number is still to be looked
-    // up.
+    // If set, the backlog is the partition's messages from this time on, and the log's index must be searched
+    // to count them.
     std::optional<std::int64_t> since_us;
   };
 

@@ -85,7 +85,8 @@ class CommitSequence {
  public:
   CommitSequence(QueueContext& context, Lease& lease) : context_(context), lease_(lease) {}
   void restored(const Restored& restored);
-  // Takes the place of upload() if an earlier attempt has uploaded the whole window, with this manifest.
+  // Prepares to commit the records that `manifest` lists, which an interrupted attempt has already uploaded
+  // in full. Call it instead of upload().
   void adopt(const Manifest& manifest);
 
   Task<std::optional<RunStop>> write_start(std::int64_t t_start);
@@ -97,13 +98,13 @@ class CommitSequence {
   // Logs offset ranges that may be missing from the lake, and stores them in the KV store in place of the
   // queue's earlier report. `ranges` is not empty.
   Task<std::optional<RunStop>> write_unknown_loss(OffsetRanges ranges);
-  // Adds the lost records that `engine` has found since the last commit to the queue's total in the KV store.
-  // Those that were counted before a restart or takeover are left out, so that a loss which is found again
-  // counts once.
+  // Adds to the queue's total in the KV store the records that `engine` has found lost since the last commit,
+  // that is, removed from the log before they were copied. A loss that is found again after a restart or
+  // takeover is counted only once.
   Task<std::optional<RunStop>> count_lost(const WindowEngine& engine);
-  // Caps the number of lost records that are counted but in no manifest yet at `uncommitted`, the number that
-  // this node has found since it took the queue. Otherwise later losses would be taken for the excess, and go
-  // uncounted. Call it once every partition has been examined.
+  // The sink remembers how many lost records it has counted but not yet reported in a manifest, so as not to
+  // count them twice. This caps that number at `uncommitted`, the number that this node has actually found;
+  // otherwise new losses would pass for counted ones. Call it once every partition has been examined.
   void limit_uncommitted_lost(std::uint64_t uncommitted) {
     lost_.uncommitted = std::min(lost_.uncommitted, uncommitted);
   }
@@ -148,18 +149,18 @@ class CommitSequence {
     Manifest manifest;
   };
 
-  // How one window is written.
+  // The settings and state for encoding and uploading the records of one lake commit.
   struct Upload {
     ObjectSpec spec;
-    // Objects from an interrupted upload that stay as they are, by partition name. The name is empty if one
-    // object has all partitions.
+    // The data objects that an interrupted upload left in the bucket and that need not be uploaded again, by
+    // partition name. The name is empty if one object has all partitions.
     std::map<std::string, StoredObject> kept;
     bool reserved_slot = false;
     std::optional<ValueDecoder> decoder;
 
-    // Returns how many bytes of an encoded object are not charged to the memory budget. An object is exempt
-    // only if it occupies one of the node's shared upload slots. The JSON that was decoded from binary values
-    // is never exempt.
+    // Returns how many bytes of an encoded data object are not charged to the memory budget. That is none if
+    // the upload uses a reserved slot instead of one of the node's shared upload slots. Otherwise it is all
+    // of them, except for JSON that was decoded from binary values.
     std::uint64_t exempt_bytes(const WindowPlan& plan) const {
       if (reserved_slot) return 0;
       return decoder ? plan.weight : UINT64_MAX;
@@ -192,17 +193,20 @@ class CommitSequence {
   std::uint64_t committed_version_ = 0;
   std::uint64_t intent_version_ = 0;
   std::optional<Finished> finished_;
-  // The objects of the uploaded window that were written first: those kept from an interrupted attempt, and
-  // the first new one. Before the commit they are checked to be still in the bucket.
+  // The oldest data objects of the pending lake commit: those kept from an interrupted attempt, and the first
+  // one that this attempt uploaded. Just before committing, the sink checks that they are still in the
+  // bucket.
   std::vector<ManifestObject> first_uploads_;
   Committed pointer_;  // the stored KV row of the queue's last commit; `k` is 0 if there is none
   LossCount lost_;
   WindowFormat format_;  // file format of the window that this object last announced for upload
-  // Decodes the binary values of the window that was last announced; held until its upload.
+  // Decodes to JSON the binary values of the records that are about to be uploaded. Held from the
+  // announcement of the upload in the KV store until the upload.
   std::optional<ValueDecoder> decoder_;
   TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic time at which this node recovered the queue's state
-  // If an interrupted upload is being repeated, the offsets that its first attempt had found lost.
+  // If an interrupted upload is being repeated: the offsets that the first attempt found to have left the log
+  // before they were copied.
   OffsetRanges redo_lost_;
   // If an interrupted upload is being repeated, the number of records in its first attempt.
   std::uint64_t redo_records_ = 0;

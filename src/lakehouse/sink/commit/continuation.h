@@ -27,9 +27,9 @@
 
 namespace queen::sink {
 
-// Carries out the operator's `queenctl lake continue`. In one KV write under the lease, it replaces the
-// queue's rows for the last commit and the pending upload (as loaded in `stored`) by what the bucket shows,
-// and deletes the request. Writes nothing to the bucket.
+// Carries out `queenctl lake continue`, by which an operator tells the sink to go on from the commits that
+// are in the bucket. One KV write under the lease deletes the request, and makes the queue's stored last
+// commit and pending upload (`stored`) match the bucket. Writes nothing to the bucket.
 Task<std::optional<RunStop>> continue_lake(QueueContext& context, Lease& lease, const Restored& stored,
                                            ContinueRequest request);
 

@@ -21,7 +21,7 @@ class SoughtRecords {
   enum class State : std::uint8_t {
     missing,
     reported,  // not in the lake, but a manifest already reports it as lost
-    removed,   // not in the lake, and no longer in the log either; LossCheck deals with it
+    removed,   // not in the lake, and no longer in the log; reporting its loss is left to LossCheck
     found,
   };
 
@@ -218,8 +218,9 @@ class LogComparer {
     co_return std::move(entry);
   }
 
-  // Adds the last record of an empty or deleted partition to those that are looked for in the lake. Its
-  // offset and time are still known, and finding it shows how far the log and the lake agree.
+  // Adds the last record of an empty or deleted partition to the records that are looked for in the lake. The
+  // log no longer has it, but its offset and time are known, and finding it shows that the lake matches this
+  // log up to that time.
   void add_removed(const ChangedRow& row) {
     if (row.last_offset >= 0 && row.last_write_at < to_)
       add(row, static_cast<std::uint64_t>(row.last_offset), row.last_write_at, State::removed);
@@ -242,8 +243,8 @@ class LogComparer {
     co_return co_await search_lake();
   }
 
-  // Looks in the lake for the current batch of the log's records. It visits every window since the batch's
-  // oldest record, because any of them may report that record as lost.
+  // Looks for the log records of `batch_` in the lake. It visits every lake commit since the oldest of them,
+  // because any of those commits may report a record as lost.
   Task<std::optional<RunStop>> search_lake() {
     if (batch_.empty()) co_return std::nullopt;
     for (LiveFiles files(lake_); !files.done();) {

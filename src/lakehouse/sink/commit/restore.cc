@@ -83,8 +83,8 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
     }
   }
 
-  // The KV row that announces a maintenance commit stays stored afterwards, so it is pending only if it is
-  // for the window after the last committed one.
+  // The KV row that announces a maintenance commit, such as a merge of files, is not deleted afterwards. So
+  // that commit is still pending only if its number `k` directly follows that of the last commit.
   if (out.maintenance && !(out.point.committed && out.maintenance->k == out.point.committed->k + 1))
     out.maintenance.reset();
   return std::nullopt;
@@ -132,9 +132,9 @@ void load_loss_count(const QueueContext& context, const Rows& rows, Restored& ou
     const LossCount count = parse_loss_count(row.value).value_or(LossCount());
     out.lost.records = std::max(out.lost.records, count.records);
 
-    // An earlier version of the sink commits windows without updating the KV row that counts lost records. So
-    // the row's count of losses that no manifest reports yet is used only if the row has the number of the
-    // last committed window.
+    // The KV row also says how many of the lost records are not yet reported in a manifest. That number is
+    // trusted only if the row names the last lake commit, because earlier versions of the sink commit without
+    // updating the row.
     const bool current = count.k == (out.point.committed ? out.point.committed->k : 0);
     if (!current || row.key != loss_total_key(sink, context.queue)) continue;
     out.lost.uncommitted = count.uncommitted;
@@ -161,9 +161,9 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
 
   std::optional<std::int64_t> first_start;
   if (auto stop = load_start(rows, first_start_key(unit.sink), first_start)) co_return stop;
-  // The stored time of the sink's first start was, in earlier versions, one node's wall clock. If that clock
-  // was ahead of log time, new queues would seem old, so the value is limited to the log time at which its KV
-  // row was written.
+  // Caps the stored time of the sink's first start at the log time at which its KV row was written. Earlier
+  // versions stored one node's wall clock. If that was ahead, queues created after the start would seem older
+  // than the sink, and their first records would be skipped.
   for (const machine::KvFound& row : rows)
     if (row.key == first_start_key(unit.sink)) first_start = std::min(first_start, {row.updated_at});
 
@@ -174,8 +174,8 @@ Task<std::optional<RunStop>> resolve_start(QueueContext& context, Lease& lease, 
     if (auto stop = interrupted(context, lease)) co_return stop;
     const auto page = co_await context.sink.calls.changed(context.queue, request);
     if (page) {
-      // A queue counts as old if it was created before the sink first started. One that does not exist yet is
-      // new.
+      // A queue that was created before the sink first started is copied only from now on. Any other, even
+      // one that does not exist yet, is copied from its beginning.
       const bool old = page->queue_created_at && first_start && *page->queue_created_at < *first_start;
       out.start = old ? StartFrom::latest : StartFrom::earliest;
       co_return std::optional<RunStop>();
@@ -210,8 +210,8 @@ Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease
     key = std::move(*object);
   }
 
-  // Another node may have taken the lease and written the unexpected window since this node read the last
-  // commit. So the bucket counts as ahead of this broker only if this node still holds the lease.
+  // The bucket has an object of a commit that this node does not know. That is an error only if this node
+  // still holds the queue's lease; otherwise the queue's new owner may have written it.
   const auto refreshed = co_await lease.refresh();
   if (!refreshed) co_return RunStop{QueueState::fenced, format_error("lease refresh", refreshed.error())};
   co_return bucket_ahead(context.path, key);
@@ -222,8 +222,9 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
 }
 
 // Decides whether a failed request for the sink's checkpoint of read offsets is retried. Normally a sink
-// without a checkpoint only rereads more of the log, so only throttling is worth a retry. But once records
-// have `expired` from the table, only the checkpoint shows that they were copied, so every error is retried.
+// without a checkpoint only rereads more of the log, so only throttling is worth a retry. But once retention
+// has removed records from the lake (`expired`), only the checkpoint shows that they were copied, so every
+// error is retried.
 struct CheckpointRetries {
   bool expired = false;
   int retries_left = INT_MAX;
@@ -251,7 +252,8 @@ struct CheckpointRetries {
 // one.
 Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
                                                      CheckpointRetries retries) {
-  // The retries are limited, because mirroring must go on even if the bucket never allows a listing.
+  // Listing the checkpoints is retried only a limited number of times, because the queue must be copied even
+  // if the bucket never allows a listing.
   retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
   const std::function fetch = [&](std::string after) -> Task<ListedPage> {
     while (!interrupted(context, lease)) {
@@ -278,9 +280,9 @@ Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Leas
   co_return listed == Listed::done ? newest : std::nullopt;
 }
 
-// Charges the memory for the partition offsets in a checkpoint, or fails if they do not fit. Even the offsets
-// of partitions that do not exist are kept, and a tenant may control the bucket, so the checkpoints of all
-// queues of a sink share one limit.
+// Fails if the partition offsets in `checkpoint` would take too much memory, and otherwise accounts for them.
+// All queues of a sink share one limit, because a tenant who controls the bucket could fill checkpoints with
+// partitions that do not exist, whose offsets are kept too.
 Status reserve_positions(QueueContext& context, const Checkpoint& checkpoint) {
   std::uint64_t changes = checkpoint.changes.size();
   for (const CheckpointPart& part : checkpoint.parts) changes += part.count;
@@ -326,9 +328,9 @@ Task<std::optional<Checkpoint>> get_checkpoint(QueueContext& context, Lease& lea
   co_return std::nullopt;
 }
 
-// Returns whether the queue is deleted, and no tombstones (KV rows that describe its deleted partitions)
-// remain to be processed. Such a queue is recovered every few seconds, which should not download a large
-// checkpoint each time.
+// Returns true if the checkpoint of read offsets need not be downloaded: the queue is deleted, and no KV rows
+// that describe its deleted partitions remain to be processed. The sink reloads the state of such a queue
+// every few seconds, and a checkpoint can be large.
 Task<bool> needs_no_positions(QueueContext& context) {
   ChangedRequest request;
   request.limit = 1;
@@ -342,8 +344,9 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   CheckpointRetries retries;
   retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
   const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
-  // A checkpoint is not used if `queenctl lake continue` took its window over after a restore. It was written
-  // from another log, so its read offsets may be past offsets that this log has given to other records.
+  // Ignore a checkpoint that belongs to the commits that `queenctl lake continue` took over from the bucket
+  // after a restore. Its read offsets refer to the log before the restore. The restored log may have given
+  // those offsets to other records, which would be skipped.
   if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
 
   const std::string key = checkpoint_key(context.path, *k);
@@ -371,8 +374,8 @@ Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& le
   co_return std::nullopt;
 }
 
-// Adds the further KV rows of `baseline`, the first wanted offset of each partition that is older than the
-// sink's start. They exist if the partitions did not fit in one row.
+// `baseline` has the offset at which copying starts in each partition that is older than the sink. If those
+// offsets did not fit in one KV row, this adds the ones from the further rows.
 Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& lease, Baseline& baseline) {
   machine::KvOp op = kv_list(baseline_pages_prefix(context));
   op.limit = 32;
@@ -394,7 +397,8 @@ Task<std::optional<RunStop>> load_baseline_pages(QueueContext& context, Lease& l
 // was written from a later state of the data directory.
 Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& lease,
                                                  const Manifest& manifest) {
-  // The offset after the last one that is reported lost, by partition name and creation time.
+  // For each partition, by name and creation time: one past the highest offset that the manifest reports as
+  // lost.
   std::map<std::pair<std::string, std::int64_t>, std::uint64_t> ends;
   for (const LostRange& range : manifest.lost) {
     std::uint64_t& end = ends[{range.partition, range.ts_min}];
@@ -421,23 +425,23 @@ Task<std::optional<RunStop>> check_lost_are_gone(QueueContext& context, Lease& l
   }
 }
 
-// Fails if `finished`, the manifest found for the interrupted upload that `intent` announced, was written
-// from another data directory. Equal time bounds do not rule that out: for example, every broker closes a
-// window at the end of an hour.
+// Fails if `finished`, the manifest that was found in the bucket for an interrupted upload, was written by a
+// broker with another data directory. That it has the time range announced in `intent` does not rule this
+// out: for example, every broker ends a commit's time range at the full hour.
 Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, Lease& lease,
                                                          const Committed& pointer, const Intent& intent,
                                                          const Manifest& finished) {
-  // Normally the offsets that the manifest reports as lost must be gone from the log. That is not checked
-  // after `queenctl lake continue`, because a window then reports the records that the operator gave up,
-  // which the log still has.
+  // If the manifest reports offsets as lost that this log still has, it was written from another log. The
+  // exception is after `queenctl lake continue`, when a manifest also reports the records that the operator
+  // chose not to copy, so the check is skipped then.
   if (!finished.lost.empty() && !pointer.unreported_from) {
     auto ahead = co_await check_lost_are_gone(context, lease, finished);
     if (ahead) co_return ahead;
   }
 
-  // Returns success if the manifest has as many records as were announced before the upload, or if no count
-  // was announced (after `queenctl lake continue`). Otherwise its writer's log had lost records, and the code
-  // below checks that this log lacks them too.
+  // Accept the manifest if it has as many records as were announced before the upload, or if no count was
+  // announced (after `queenctl lake continue`). A different count means that records had left its writer's
+  // log. The code below then checks that this log lacks them too.
   if (finished.records == intent.details.records || intent.details.records == 0) co_return std::nullopt;
   const WindowBounds& bounds = finished.bounds;
   const Committed window{
@@ -448,8 +452,9 @@ Task<std::optional<RunStop>> check_written_from_this_log(QueueContext& context, 
   co_return std::nullopt;
 }
 
-// Carries out `queenctl lake continue`. If the bucket has windows that this broker did not commit, they are
-// taken over. Otherwise, if it lacks the last committed window, that gap is accepted.
+// Carries out `queenctl lake continue`, by which an operator resolves a mismatch between broker and bucket.
+// If the bucket has commits that this broker does not know, the broker adopts them. Otherwise, if the bucket
+// lacks the broker's last commit, the sink goes on without it.
 Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& lease, const Restored& stored,
                                                  ContinueRequest request, std::uint64_t unexplained_k) {
   const Committed pointer = stored.point.committed.value_or(Committed());
@@ -463,8 +468,9 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
   co_return co_await continue_lake(context, lease, stored, request);
 }
 
-// Decides where copying of the queue begins and under which key prefix an interrupted upload is repeated, and
-// loads the remaining start offsets of old partitions.
+// Decides where copying of the queue begins, and under which key prefix an interrupted upload is repeated.
+// Also finishes loading the baseline: the offset at which copying starts in each partition that is older than
+// the sink.
 Task<std::optional<RunStop>> load_start_and_baseline(QueueContext& context, Lease& lease, const Rows& rows,
                                                      Restored& out) {
   auto stop = co_await resolve_start(context, lease, rows, out);
@@ -476,14 +482,14 @@ Task<std::optional<RunStop>> load_start_and_baseline(QueueContext& context, Leas
   co_return co_await load_baseline_pages(context, lease, *out.baseline);
 }
 
-// Reads the newest usable checkpoint, and checks that the bucket has neither more nor fewer windows than the
-// sink's KV rows say. `unexplained_k` is the number of the first window that is neither committed nor
-// announced for upload.
+// Reads the newest usable checkpoint of read offsets, and checks that the bucket has exactly the commits that
+// the sink's KV rows record. `unexplained_k` is the first commit number that is neither used nor announced,
+// and so must not appear in the bucket.
 Task<std::optional<RunStop>> examine_bucket(QueueContext& context, Lease& lease, std::uint64_t unexplained_k,
                                             Restored& out) {
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // A queue that does not exist is recovered every few seconds, so the checks of its bucket are not repeated
-  // until its window number changes.
+  // The sink reloads the state of a queue that does not exist every few seconds. The bucket is compared with
+  // that state again only if the number of the next lake commit has changed.
   const bool checked = context.absent && context.absent_manifest_k == unexplained_k;
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
@@ -522,8 +528,8 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
     if (found != keys.end()) later = *found;
     maintained = later.empty() && std::ranges::count(keys, maintained_key(context.path)) > 0;
 
-    // Moves the listing's cursor past this folder's remaining objects of windows before number `k`, because
-    // only later windows are sought.
+    // The listing looks for objects of commit number `k` or later, so it skips the rest of this folder's
+    // objects of earlier commits.
     if (window_of_key(after)) after = std::max(after, first_beside(after));
     if (later.empty() && !maintained) stop = interrupted(context, lease);
     co_return later.empty() && !maintained && !stop;
@@ -556,13 +562,13 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   load_coverage(context, *rows, out);
 
   const std::uint64_t committed_k = out.point.committed ? out.point.committed->k : 0;
-  // If an upload was announced but not committed, its window may be in the bucket. It is checked when that
-  // upload is repeated, so the search for unexpected windows begins after it.
+  // Finds the first commit number of which the bucket must have no objects. An announced but unfinished
+  // commit may have some, so its number is skipped; they are checked when that commit is repeated.
   const bool pending = pending_intent(out.point) != nullptr || out.maintenance;
   const std::uint64_t unexplained_k = committed_k + (pending ? 2 : 1);
 
-  // An operator's request to continue the lake rewrites the queue's KV rows, so the recovery then starts
-  // again.
+  // If an operator has run `queenctl lake continue`, carry that out. It rewrites the KV rows that were just
+  // loaded, so loading then starts again.
   const auto request =
       std::ranges::find(*rows, continue_key(context.sink.unit.sink, context.queue), &machine::KvFound::key);
   if (request != rows->end()) {

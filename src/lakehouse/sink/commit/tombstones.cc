@@ -73,9 +73,9 @@ Task<CallOutcome<std::vector<std::string>>> queues_with_tombstones(BrokerCalls& 
 
 Task<std::optional<RunStop>> add_early_removals(QueueContext& context, std::int64_t since_us,
                                                 std::span<RemovedRange> removed) {
-  // Collects the removed offset ranges of partitions that are older than the sink's start, by the key of the
-  // KV row that records their first removal. Only one partition of a name can be that old, but it may have
-  // several ranges.
+  // Collects the offset ranges that left the log in partitions older than the sink. Each is filed under the
+  // key of the KV row that has the first offset removed from its partition. Only one partition of a name can
+  // be that old, but it may have several ranges.
   std::multimap<std::string, RemovedRange*> by_key;
   for (RemovedRange& one : removed) {
     if (one.range.ts_min >= since_us) continue;

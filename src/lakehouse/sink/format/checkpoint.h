@@ -37,16 +37,17 @@ struct PositionChange {
 };
 using PositionChanges = std::vector<PositionChange>;
 
-// An object in the bucket with changes to the read offsets of partitions. Several checkpoints can refer to
-// it. It is encoded as a checkpoint that has only changes.
+// A part of the sink's checkpoint that is stored as a separate object in the bucket, so that later
+// checkpoints can refer to it too. It holds changes to the read offsets of partitions, and is encoded as a
+// Checkpoint that has only `changes`.
 struct CheckpointPart {
-  std::uint64_t k = 0;  // window number of the checkpoint that added this part
+  std::uint64_t k = 0;  // number of the lake commit whose checkpoint first referred to this object
   // Hash of the part's content. It is in the object's key, so two nodes never write different content to one
   // key.
   Uuid hash;
-  std::uint32_t count = 0;  // number of partition offsets in this part
-  // The part's partition offsets. Null unless the part has yet to be uploaded, or has been downloaded. Shared
-  // with the WindowEngine until the upload.
+  std::uint32_t count = 0;  // how many partitions' read offsets this object holds
+  // The read offsets that this object holds. Set only before its upload, when they are shared with the
+  // WindowEngine, and after a download; otherwise null.
   std::shared_ptr<const PositionChanges> changes;
   bool operator==(const CheckpointPart&) const = default;
 };
@@ -56,13 +57,13 @@ struct Checkpoint {
   std::uint64_t k = 0;
   std::int64_t t_end = 0;  // end of the window after which the checkpoint was taken, µs
   std::vector<CheckpointPosition> positions;
-  // `parts` and then `changes` are applied in order to get the read offsets of the partitions that
-  // `positions` does not list by name.
+  // The read offsets of the partitions that `positions` does not list by name are stored as changes: first
+  // apply those in the separate objects `parts`, in order, and then `changes`.
   std::vector<CheckpointPart> parts = {};
   PositionChanges changes = {};
 
-  // Returns the lowest window number of any part object that this checkpoint, or one that builds on it,
-  // refers to.
+  // Returns the commit number of the oldest separately stored part that this checkpoint, or a later one that
+  // builds on it, can refer to. Older parts may be deleted.
   std::uint64_t parts_from_k() const { return parts.empty() ? k : parts.front().k; }
   bool operator==(const Checkpoint&) const = default;
 };

@@ -203,9 +203,9 @@ Task<JobResult<std::vector<PageEntry>>> Draft::upload_pages(FilePage content, st
 
     if (part.lost.empty()) continue;
     part.files.clear();
-    // A page's ranges of lost offsets get a second copy, because a repair cannot recover them from the
-    // Iceberg table. Keys are content hashes, so the line break gives the copy a key of its own even if the
-    // page has no files.
+    // The offset ranges that the page reports as lost are uploaded a second time, because the Iceberg table
+    // does not have them if the page is damaged. An object's key is the hash of its content, so a newline is
+    // added to keep the copy's key different from the page's.
     key = co_await upload_json(*this, encode(part) + "\n");
     if (!key) co_return tl::unexpected(std::move(key.error()));
     out.back().lost_copy.emplace(std::move(*key));

@@ -122,8 +122,9 @@ class InventoryRebuild {
   }
 
   Task<void> salvage_inventory() {
-    // The rebuild must not use window manifests up to the last maintenance commit, even if the stored list of
-    // live files is lost. Their objects may since have been replaced, and could bring erased records back.
+    // When rebuilding the list of live files, ignore the manifests of all commits up to the last maintenance
+    // commit, even if the old list is lost. The files that they name may since have been replaced, and could
+    // bring erased records back.
     root_.through_k = draft_.pointer.maintained_k;
     root_.expired_before = draft_.pointer.expired_before;
     if (draft_.pointer.inventory.empty()) co_return;
@@ -151,10 +152,9 @@ class InventoryRebuild {
     }
   }
 
-  // Collects the reports of lost offsets from every page of the file list and every manifest in the bucket,
-  // because the Iceberg table does not have them. They may be in pages whose root is missing, or in older
-  // pages that are not deleted yet. An outdated page may list a removed file, but a loss stays true, so any
-  // copy will do.
+  // Collects the offset ranges that were reported as lost, which the Iceberg table does not record. It reads
+  // every manifest in the bucket and every page of the list of live files, even pages that are outdated or no
+  // longer referenced: a report of a loss stays true, so any copy will do.
   Task<void> salvage_losses() {
     const auto folder_of = [](const std::string& key) { return key.substr(0, key.rfind('/') + 1); };
     co_await salvage_losses_in(folder_of(draft_.pointer.inventory), parse_page);
@@ -163,8 +163,8 @@ class InventoryRebuild {
 
   template <class T>
   Task<void> salvage_losses_in(std::string folder, Result<T> (*parse)(std::string_view, std::string_view)) {
-    // The last manifest that the rebuild covers. Those with higher keys were committed after it began, and
-    // are left to later maintenance.
+    // The newest manifest to read while rebuilding the list of live files. Those with higher keys were
+    // committed after the rebuild began, and are left to later maintenance.
     const std::string& last = draft_.pointer.manifest;
     if (stop_) co_return;
     const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
@@ -186,7 +186,8 @@ class InventoryRebuild {
   }
 
   Task<void> add_files_of_table(std::ptrdiff_t summarized_files) {
-    // The Iceberg table's files that the rebuilt list does not have yet: the fingerprint_of() each, by key.
+    // The Iceberg table's files that are not yet in the list of live files being rebuilt. Maps each file's
+    // key to a fingerprint of its metadata.
     std::map<std::string, std::uint64_t> unknown;
     TableStore store(context_, draft_.lease);
     for (std::size_t i = 0; i < table_.manifests.size() && !stop_; ++i) {
@@ -201,8 +202,9 @@ class InventoryRebuild {
       if (listed == unknown.end()) return file.parquet() && table_.metadata.windows_omitted == 0;
       return listed->second != fingerprint_of(file);
     };
-    // Drops the files that the Iceberg table contradicts. Only those from window manifests are compared with
-    // it; the first `summarized_files` are from pages of the list of live files, which their hashes protect.
+    // Drops the files that the Iceberg table lacks or describes differently. The first `summarized_files` are
+    // not checked, because they come from the stored list of live files, which is protected by hashes. The
+    // rest come from the manifests of single commits.
     const auto kept = std::remove_if(all_.files.begin() + summarized_files, all_.files.end(), contradicted);
     damaged_ = damaged_ || kept != all_.files.end();
     all_.files.erase(kept, all_.files.end());
@@ -276,9 +278,9 @@ class InventoryRebuild {
     if (!stop_ && file.object.sha256.empty()) file.object.sha256 = scan.finish_sha256();
   }
 
-  // Sorts the files so that each partition's records are in the order of the log. Their times decide, except
-  // among files whose times overlap, as those of one merge do. If such a group has a file whose entry in the
-  // old list was lost, the group is read to find the order.
+  // Sorts the data files so that each partition's records are in the order of the log. The files' time ranges
+  // decide, except among files whose ranges overlap, such as the outputs of one merge. If the stored metadata
+  // of one of those was lost, they are all read to find their order.
   Task<void> order_files() {
     std::ranges::stable_sort(all_.files, {}, &LiveFile::min_ts);
     for (std::span<LiveFile> rest = all_.files; !rest.empty() && !stop_;) {
@@ -311,9 +313,9 @@ class InventoryRebuild {
     draft_.removed = std::move(missing_);
     Inventory& out = draft_.inventory = std::move(root_);
 
-    // If the Iceberg table omits windows, the lost parts of the old list of live files may have been the only
-    // record of their objects. The new list then declares all existing objects outside its scope, so that
-    // none is deleted as garbage.
+    // If the Iceberg table omits some commits, their objects may have been named only in the lost parts of
+    // the old list of live files. The rebuilt list is then marked as covering only future objects, so that
+    // garbage collection deletes no existing one for being unlisted.
     const bool complete = table_.metadata.windows_omitted == 0;
     out.first_k = complete ? 1 : pointer.k + 1;
     out.first_generation = complete ? 0 : pointer.maintained_k;
@@ -325,7 +327,8 @@ class InventoryRebuild {
     out.index = {};
     out.removed.clear();
     out.added.clear();
-    out.erasures.clear();  // Erasures under way begin again, because they may not have seen every file.
+    // Erasures in progress start again, because they may have missed files of the rebuilt list.
+    out.erasures.clear();
     out.pages = {PageEntry{"", 0, pointer.t_end - 1}};
     draft_.set_page(0, std::move(all_));
     draft_.operation = Operation::repair;
@@ -351,9 +354,9 @@ Task<JobResult<void>> check_new_windows(Draft& draft, const iceberg::Table& tabl
   const Committed& pointer = draft.pointer;
   const bool idle =
       draft.first_new_k == pointer.k && pointer.maintained_k == pointer.k && draft.new_files.empty();
-  // Skips the check of the window manifests if there are no new windows, or if the Iceberg table lacks some.
-  // Such a table, like a damaged one, is rebuilt from those same manifests, so comparing them would prove
-  // nothing.
+  // Skips comparing the manifests of new commits with the Iceberg table if there are none, or if the table is
+  // not up to date. An outdated or damaged table is itself filled from those manifests, so the comparison
+  // would prove nothing.
   if (idle || table.snapshot_id() != pointer.k) co_return JobResult<void>();
 
   const auto differs = [&draft](std::uint64_t k, std::string_view how) {

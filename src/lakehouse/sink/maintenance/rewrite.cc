@@ -22,11 +22,11 @@ constexpr std::uint64_t kLongStepBytes = 4 << 20, kShortStepBytes = 128 << 10;
 constexpr std::int64_t kRewritePauseUs = 100'000;
 // A cautious estimate of the processor time that downloading takes, with TLS and page faults.
 constexpr std::int64_t kDownloadBytesPerCpuUs = 100;
-// If a queue has had no records for this many maximum window lengths, its newest files are merged as if their
-// hour were over.
+// A queue counts as idle after this many times the longest interval between lake commits has passed without a
+// record. Its newest files are then merged without waiting for their hour to end.
 constexpr std::int64_t kIdleWindows = 12;
-// Added to a file's hash of its columns if it was rewritten with the small row groups that
-// readBeyondRetention needs, so that it is not rewritten again.
+// Each data file's metadata has a hash of its columns. This is added to the hash to mark a file that already
+// has the small row groups that readBeyondRetention needs, so that it is not rewritten again.
 constexpr std::uint32_t kLookupHashIncrement = 1;
 // A file rewrite stops asking the schema registry for unknown ids after this many have yielded nothing.
 constexpr int kRewriteMissesMax = 1024;
@@ -42,9 +42,9 @@ std::uint64_t stored_bytes_of(FileRun files) {
   return bytes;
 }
 
-// Returns the sequence number of the newest stored schema with which the file's binary values were tried, if
-// that was with the schema registry whose URL hash is `source`. That one registry could not decode a value
-// says nothing about another.
+// Returns the sequence number of the newest stored schema that was available when decoding the file's binary
+// values was last tried. Returns nullopt if that attempt used a schema registry other than `source` (a hash
+// of its URL), because this one may decode what the other could not.
 std::optional<std::uint32_t> decoded_through(const LiveFile& file, std::string_view source) {
   return file.decoded_source.empty() || file.decoded_source == source ? file.decoded_through : std::nullopt;
 }
@@ -74,7 +74,8 @@ struct RewriteFailure {
   RunStop stop;
   std::optional<std::size_t> damaged_input = {};
   bool out_of_memory = false;  // the merge exceeded its memory limit, and may work with fewer input files
-  // The merge should be repeated: with newly found schemas, or without decoding if the registry failed.
+  // True if the merge of files should be repeated, either because new schemas were found for its binary
+  // values, or without decoding them because the schema registry failed.
   bool again = false;
 };
 
@@ -187,8 +188,8 @@ class Rewrite {
     if (!*got.value)
       co_return damaged(input, "the object is missing; restore it, or run `queenctl lake repair`");
 
-    // Pauses to pay for the processor time of the download. That ran on other threads, so it is estimated
-    // from the size.
+    // Counts the download's processor time against the limit for background work, and pauses if that requires
+    // it. The download ran on other threads, so its time is estimated from its size.
     if (const std::int64_t us = charge(std::ssize(**got.value) / kDownloadBytesPerCpuUs); us > 0)
       co_await draft_.context.interrupt.pause(us);
     const Status status =
@@ -272,8 +273,8 @@ class Rewrite {
     // Even a single input file is split at twice the target size, because decoding its values to JSON can
     // make it much larger.
     if (decoder_) limits.output_bytes = 2 * merged_file_bytes(sink_);
-    // The output is split at the target size only if there are several inputs. Splitting a single file there
-    // would only make a small one.
+    // When several files are merged, a new output file begins at the target size. A single input file is not
+    // split at that size, because that would only leave a small extra file.
     if (inputs_.size() > 1) limits.output_bytes = merged_file_bytes(sink_);
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
 
@@ -380,9 +381,9 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
   const std::int64_t idle_us =
       std::max(kIdleWindows * sink.unit.max_window_us, 2 * sink.node.maintenance_interval_us);
 
-  // A file is rewritten even without others to merge with if its user-defined columns are out of date, or it
-  // has binary values that new schemas may decode. So is a large file from before readBeyondRetention was
-  // set, whose row groups are too large for reading one partition.
+  // Decides whether a file must be rewritten even if there is none to merge it with. It must if its
+  // user-defined columns are out of date, or if new schemas may decode its binary values. So must a large
+  // file from before readBeyondRetention was set, whose row groups are too large for reading one partition.
   const auto has_old_columns =
       [&draft, hash = hash_of(draft.pointer.columns),
        lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
@@ -408,8 +409,8 @@ Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile>
   std::ranges::reverse(runs);
   std::string damage;
 
-  // The bytes that are merged for one commit are bounded, so that a failover wastes little work and an
-  // erasure can go next.
+  // Limits the bytes of files that are merged in one commit, so that a failover wastes little work, and a
+  // request to erase data does not wait long.
   while (!runs.empty() && !draft.full() &&
          stored_bytes_of(draft.added) < kMergeTargetsMax * policy.target_bytes) {
     const FileRun run = runs.back();

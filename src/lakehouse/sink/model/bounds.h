@@ -9,7 +9,7 @@
 namespace queen::sink {
 
 struct Bounds {
-  // Each comment says what is counted, and what happens when the bound is reached.
+  // The comment on each of the sink's limits below says what it counts, and what happens when it is reached.
 
   // The most partitions in one page when the sink lists a queue's changed partitions. Another page has the
   // rest.
@@ -21,8 +21,8 @@ struct Bounds {
   // Above this many partitions in a queue, the sink keeps only the offset of each idle one, not its name; see
   // WindowEngine::limit_named_partitions().
   Bound<std::size_t> named_partitions{1'024, AtLeast{1}};
-  // Work on up to this many partitions runs on the sink's executor. With more, it moves to an encoding
-  // thread.
+  // A computation over at most this many partitions runs directly on the sink's executor. A larger one moves
+  // to the threads that encode files, so that it does not block the executor.
   Bound<std::size_t> inline_partitions{10'000, AtLeast{0}};
   // Bytes of a downloaded data object that are decoded before the shared thread is yielded, plus the rest of
   // a record.
@@ -47,16 +47,16 @@ struct Bounds {
   // The most new erasures of partitions that the sink records in the bucket at a time. The others follow a
   // second later.
   Bound<std::size_t> recorded_erasures{1'000, AtLeast{1}};
-  // The most erasures of partitions that one scan of a table's files serves. A further one waits until one of
-  // them has ended.
+  // The most requests to erase a partition that one pass over a table's files carries out together. Further
+  // requests wait until one of those has ended.
   Bound<std::size_t> table_erasures{2'000, AtLeast{1}};
 
   // The most data files and lost offset ranges in one page of the stored list of live files. Then another
   // page is begun.
   Bound<std::size_t> page_entries{256, AtLeast{1}};
-  // Once this many new windows or files are missing from the inventory (the stored list of live files), it is
-  // written again, even if maintenance has nothing else to do. That commit counts as a new window, so with a
-  // bound of 1 it would be repeated for ever.
+  // Once this many new commits or files are missing from the stored list of the lake's live files, the list
+  // is written again, even if maintenance has nothing else to do. Writing it is itself a commit, so a bound
+  // of 1 would repeat it for ever.
   Bound<std::size_t> unsummarized_entries{32, AtLeast{2}};
   // The most files that table maintenance removes in one commit. A later commit removes more.
   Bound<std::size_t> removed_files{2'048, AtLeast{2}};
@@ -76,22 +76,22 @@ struct Bounds {
   // The most bytes of data files that one round of maintenance adds to the partition index. The next round
   // goes on.
   Bound<std::uint64_t> indexed_bytes{1 << 30, AtLeast{1}};
-  // Bytes of consecutive data files for which the partition index joins a partition's offsets into one entry.
-  // Then it begins another such group of files (a slice).
+  // The index that locates partitions in the lake has one entry per partition for each group of consecutive
+  // data files (a slice). A new group begins after this many bytes of files.
   Bound<std::uint64_t> slice_bytes{64 << 20, AtLeast{1}};
 
   // The most Parquet row groups that one call reads when the broker scans the lake. The next call resumes
   // there.
   Bound<std::size_t> scan_groups{32, AtLeast{1}};
-  // The most partitions that one call returns when the broker scans the lake, plus the rest of a row group.
-  // The next call resumes there.
+  // A scan of the lake by the broker returns once it has collected this many partitions and finished the
+  // current Parquet row group. The next call resumes there.
   Bound<std::size_t> scan_runs{16'384, AtLeast{1}};
   // The most bytes that one call decodes when the broker scans the lake, plus the rest of a row group. The
   // next call resumes there.
   Bound<std::uint64_t> scan_bytes{32 << 20, AtLeast{1}};
-  // The most entries of the partition index that one read from the lake follows at a time. They are divided
-  // among the requested offset ranges, each of which gets at least one. The read may then return fewer
-  // messages.
+  // One read from the lake uses at most this many entries of the index that locates partitions in data files,
+  // and may therefore return fewer messages than were asked for. The entries are divided among the requested
+  // offset ranges, at least one for each.
   Bound<std::size_t> planned_extents{65'536, AtLeast{0}};
   // How many index lookups or row-group downloads one read from the lake runs concurrently. The next ones
   // wait for them.

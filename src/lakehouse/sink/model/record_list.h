@@ -35,7 +35,8 @@ class RecordList {
   struct Block {
     Bytes bytes;  // packed records, each with a header; at least one
     std::uint64_t records = 0;
-    std::uint64_t weight = 0;  // sum of the records' weight_of(), without the partition's name
+    // The bytes that the records count against the memory budget, less their partition's name.
+    std::uint64_t weight = 0;
   };
 
  public:

@@ -73,9 +73,9 @@ class SchemaLookup {
     co_await fetch_missing(misses_max);
     refused_since_us = refused_ ? std::optional(refused_since_us_) : std::nullopt;
 
-    // Reads the stored schemas again. Another node may meanwhile have stored a missing one, with a lower
-    // sequence number than the highest that was found. A repetition of this upload would use that schema, so
-    // this attempt must use it too.
+    // An upload uses all stored schemas up to the highest sequence number that it found, and must decode the
+    // same way if it is repeated. So read them again: another node may meanwhile have stored a missing one
+    // with a lower number.
     co_return co_await stored(highest_row(found_));
   }
 
@@ -245,7 +245,7 @@ class SchemaLookup {
   const SchemaIdCounts& ids_;
   const std::string source_;
   StoredSchemas found_;
-  bool refused_ = false;  // the schema registry failed for one schema id, but answers other requests
+  bool refused_ = false;  // the schema registry is up, but has failed the request for some schema id
   // Monotonic time since which the registry has failed for single schema ids.
   std::int64_t refused_since_us_ = 0;
   std::optional<RunStop> stop_;
@@ -283,8 +283,9 @@ Task<std::optional<FoundSchemas>> wait_for_schemas(
     FoundSchemas found = co_await find(*ids);
     if (found || found.error().state != QueueState::failed) co_return found;
 
-    // The window's records stay in memory during the wait for the schema registry, because the log may lose
-    // them meanwhile. They are given up only if memory is short, so that they do not delay other queues.
+    // Keeps the records in memory while waiting for the schema registry, because retention may remove them
+    // from the log meanwhile. If memory is short, it returns the error instead, so that the records are freed
+    // and do not delay other queues.
     const MemoryBudget& memory = context.sink.shared.memory;
     if (found.error().awaited_schemas && memory.total() > memory.limit() / 4) co_return found;
     const auto stop = co_await pause_for_schemas(context, lease, found.error().why);

@@ -54,9 +54,9 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   out.fetch_bytes_max = sink.node.bounds.fetch_entry_bytes;
   out.discovery_page = sink.node.bounds.discovery_page;
 
-  // Searches for a partition's offset at a given time are issued in large batches, because each step of the
-  // WindowEngine scans all partitions that wait for one. The node's semaphore for log reads still limits how
-  // many run at once.
+  // Start many searches for a partition's offset at a given time together, because every round of scheduling
+  // scans all partitions that still need one. The node's semaphore for log reads still limits how many run at
+  // once.
   out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = sink.node.checkpoint_every;
   return out;
@@ -120,9 +120,9 @@ Task<RunStop> QueueRun::run() {
 }
 
 RunStop QueueRun::end_for_missing_queue() {
-  // The count of skipped records is saved for the next queue of this name, but only once the deleted queue's
-  // tombstones (KV rows that describe its partitions) are gone. Until then, each recovery counts those
-  // records again from the tombstones.
+  // Saves the count of records that the sink skipped, so that a new queue of this name continues it. That
+  // waits until the KV rows that describe the deleted queue's partitions (tombstones) are gone, because until
+  // then each reload counts the same records again from those rows.
   const bool has_tombstones = !tombstones_.keys.empty();
   if (!has_tombstones) context_.skipped_before = context_.row.records_skipped;
 
@@ -146,9 +146,8 @@ Task<std::optional<RunStop>> QueueRun::account_for_removed_records() {
 }
 
 Task<std::optional<RunStop>> QueueRun::update_table() {
-  // While an interrupted upload is being repeated, the sink may yet find that the bucket was written by
-  // another data directory. So neither the Iceberg table nor its entry in Glue is written before that upload
-  // has committed.
+  // Neither the Iceberg table nor its entry in Glue is written until an interrupted upload has been repeated
+  // and committed. Repeating it may reveal that a broker with another data directory wrote the bucket.
   std::optional<RunStop> stop;
   if (!engine_->redo())
     stop = co_await sequence_.maintain_table(CommitSequence::LastStep{engine_->missing()});
@@ -232,8 +231,9 @@ Task<std::optional<RunStop>> QueueRun::start() {
   co_return std::nullopt;
 }
 
-// A log from a backup may have records that were erased since, and those must not reach a lake again. So
-// copying waits until sync_erasures() has repeated the erasures that the bucket records.
+// Waits until the requests to erase partitions that are recorded in the bucket have been reapplied to the
+// broker (sync_erasures()). A log restored from a backup may have records that were erased since, and those
+// must not be copied to the lake again.
 Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   while (erasures != nullptr && erasures->may_lack_erasures(context_.sink.tenant, context_.queue)) {
@@ -243,10 +243,10 @@ Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
   co_return std::nullopt;
 }
 
-// After a restore from a backup, waits for the erasures that the bucket records, because they may cover
-// messages that the broker has since made from restored timers, dead letters or staged records. The bucket
-// has just responded, so sync_erasures() should repeat them soon. The wait is limited, because
-// sync_erasures() needs LIST, and copying records must not depend on that.
+// After a restore from a backup, the broker may have pushed messages from timers, dead letters or open
+// transactions whose data had been erased. If it pushed any, this waits for sync_erasures() to reapply the
+// erasures recorded in the bucket. That should be quick, since the bucket has just responded. The wait is
+// limited, because sync_erasures() must list the bucket, and copying must work even where that is denied.
 Task<std::optional<RunStop>> QueueRun::wait_for_derived_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;
@@ -270,8 +270,8 @@ Task<void> QueueRun::create_engine(Restored& restored) {
     for (const CheckpointPart& part : checkpoint->parts) positions += part.count;
   }
 
-  // The encoding thread that may construct the engine must not assign `engine_`, because watch() reads it on
-  // the sink's executor.
+  // The engine may be constructed on another thread, so it goes into a local variable first. Assigning
+  // `engine_` there would race with watch(), which reads it on the sink's executor.
   std::unique_ptr<WindowEngine> engine;
   co_await context_.sink.run_for_partitions(positions, [&] {
     engine = std::make_unique<WindowEngine>(engine_settings(context_, restored.start), std::move(point));
@@ -290,13 +290,14 @@ Task<std::optional<RunStop>> QueueRun::restore_skipped(const Restored& restored)
   recounts_skipped_ = restored.point.start || from_earliest;
   if (restored.point.committed) co_return std::nullopt;
 
-  // Kafka's log cleaner waits for a sink's first commit. So until then, any records of the topic that are
-  // already compacted were compacted before the sink began. It never reads them, and they count as skipped.
+  // Counts the topic's compacted records as skipped, because the sink never reads them. Kafka compaction
+  // pauses until a new sink's first commit, which is still to come, so they were all compacted before the
+  // sink began.
   compacted_ = context_.sink.calls.compacted_records(context_.queue);
 
   // If QUEEN_S3_START has changed from `latest` to `earliest` before the first commit, the records that
-  // `latest` skipped are copied after all. The stored count of skipped records then drops to those that were
-  // already compacted.
+  // `latest` skipped are copied after all. Only those that Kafka compaction had already processed stay
+  // skipped, so the stored count of skipped records drops to their number.
   const bool changed = from_earliest && restored.chosen_start && !restored.point.intent;
   if (!changed || skipped_stored_ <= compacted_) co_return std::nullopt;
   skipped_stored_ = compacted_;
@@ -318,8 +319,8 @@ Task<std::optional<RunStop>> QueueRun::find_given_up() {
   co_return std::nullopt;
 }
 
-// After `queenctl lake continue`, clears Committed::unreported_from once manifests have reported every record
-// that the lake lacks, so that the log is not compared with the lake again at each restart.
+// After `queenctl lake continue`, each restart compares the log with the lake to find records that the lake
+// lacks. This ends those comparisons once manifests have reported all such records as lost.
 Task<std::optional<RunStop>> QueueRun::end_continuation() {
   const bool examined = engine_->missing() || engine_->positions_known();
   if (!sequence_.pointer().unreported_from || !examined || !engine_->between_windows() ||
@@ -361,8 +362,8 @@ Task<std::optional<RunStop>> QueueRun::maintain() {
                        .now = last_safe_time_,
                        .queue_missing = engine_->missing()});
 
-  // Work on a deleted queue ends after this step, so its table's maintenance is awaited instead of being left
-  // in the background.
+  // The queue is deleted, and the sink is about to stop working on it. So wait for the maintenance of its
+  // table instead of leaving that in the background.
   if (engine_->missing()) {
     if (context_.sink.unit.maintenance) context_.sink.board.health_forget(context_.queue);
     co_await maintainer_.wait();
@@ -378,9 +379,9 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
   const Committed& pointer = sequence_.pointer();
   const MaintenanceIntent intent = maintainer_.window(pointer, complete_through());
 
-  // Once records have been removed from the lake, only a checkpoint of the read offsets shows the queue's
-  // next owner that they were copied. So one is written first. An expiry waits while the sink is still
-  // rereading committed records to find those offsets.
+  // Before a commit removes records from the lake, a checkpoint of the read offsets is written, because
+  // nothing else will show the queue's next owner that they were copied. The removal of expired files is
+  // postponed while the sink is still rereading the log to recover those offsets.
   const bool expires = intent.operation == Operation::expire;
   if (expires && engine_->rereading()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
@@ -390,12 +391,12 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
     auto ended = co_await write_checkpoint(*std::move(positions));
     if (ended || !sequence_.checkpointed()) co_return ended;
   }
-  // The commit that removes expired files is postponed until a checkpoint records that their offsets were
-  // copied. None can be made while a known loss of records is in no manifest yet.
+  // Postpones the removal of expired files if no checkpoint records yet that their offsets were copied. A
+  // checkpoint cannot be taken while the sink knows of lost records that no manifest reports.
   if (expires && !sequence_.checkpointed() && !engine_->missing()) co_return std::nullopt;
 
-  // The bucket is checked before the maintenance commit is announced in the KV store, because from then on it
-  // must be carried out.
+  // Check the bucket now, before the change of the table's files is announced in the KV store. Once
+  // announced, the change can no longer be abandoned.
   auto stop =
       co_await check_before_commit(context_, lease_, pointer, std::span(&maintainer_.first_upload(), 1));
   if (!stop) stop = co_await sequence_.commit_maintenance(intent, CommitSequence::Redo::no);
@@ -468,8 +469,8 @@ Task<std::optional<RunStop>> QueueRun::verify_lost() {
   auto losses = co_await loss_check_.find_lost(std::move(removed), sequence_.pointer().inventory);
   if (!losses) co_return std::move(losses.error());
 
-  // A report of records that may be lost is stored at once, because after the next checkpoint their offsets
-  // would never be examined again.
+  // Offsets that may be missing from the lake are reported in the KV store at once. After the next checkpoint
+  // of read offsets, a restart would not examine them again.
   if (!losses->unknown.empty()) {
     auto stop = co_await sequence_.write_unknown_loss(std::move(losses->unknown));
     if (stop) co_return stop;
@@ -566,8 +567,8 @@ Task<std::optional<RunStop>> QueueRun::step() {
   co_await fetches.join();
 
   if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
-  // The WindowEngine should always have something to do here, if only to wait. If it returned no action, this
-  // sleeps rather than spins.
+  // Unless the queue is stopping or deleted, the engine should always return an action, if only to wait. If
+  // it returned none, sleep so that the loop does not spin.
   if (!acted_ && !engine_->draining() && !engine_->missing())
     co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   co_return std::nullopt;
@@ -584,8 +585,8 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<CheckpointAction>(&action))
     co_return co_await perform_checkpoint(std::move(due->checkpoint));
 
-  // The only other action that gets here tells the sink to wait for new records (IdleAction), because step()
-  // performs the reads of the log itself.
+  // What remains is IdleAction, which means to wait for new records. The actions that read the log never get
+  // here, because step() performs them.
   co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   engine_->on_idle_done();
   co_return std::nullopt;
@@ -729,9 +730,9 @@ Task<void> QueueRun::seek(SeekAction action) {
     }
   }
 
-  // If retention has meanwhile moved the partition's start up to the offset that the search by time found,
-  // earlier matching records may have been removed. The search then counts as failed, so that they are not
-  // skipped unnoticed.
+  // The search for the first offset at a given time counts as failed if retention has meanwhile advanced the
+  // partition's start to its result. Earlier matching records may have been removed, and accepting the result
+  // would hide their loss.
   const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
   engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
@@ -781,8 +782,8 @@ void QueueRun::update_safe_time(std::int64_t safe_time) {
   safe_time_seen_us_ = context_.now_us();
 }
 
-// Updates how far the lake lags behind the log. The health check is also told when the log's time was read,
-// so that reporting an old reading again does not make the queue seem up to date.
+// Updates how far the lake lags behind the log. The health check also gets the time at which the log was last
+// observed, so that a stuck sink that keeps reporting an old, small lag does not seem up to date.
 void QueueRun::report_lag() {
   QueueRow& row = context_.row;
   row.safe_time = safe_time_;
@@ -811,8 +812,8 @@ void QueueRun::publish() {
   context_.publish();
 
   const MemoryBudget& memory = context_.sink.shared.memory;
-  // When the tenant is over its memory budget, the sink reads only what it needs to finish the current window
-  // of records.
+  // When the tenant is over its memory budget, the sink stops reading ahead, and reads only the records that
+  // its next lake commit needs.
   engine_->set_read_pace(memory.exceeded(context_.memory_key) ? WindowEngine::ReadPace::narrow
                                                               : WindowEngine::ReadPace::full);
   if (status.state != EngineState::filling || !memory.must_close(context_.memory_key)) return;

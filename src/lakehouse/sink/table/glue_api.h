@@ -19,7 +19,8 @@ std::string glue_table_name(std::string_view queue);
 struct GlueEntry {
   std::string metadata;  // location of the Iceberg metadata file that the entry names
   std::string version;
-  bool ours = false;  // Queen created the Glue entry for this Iceberg table, and it still points there
+  // Queen created the Glue entry for this table, and it names a file in the table's folder.
+  bool ours = false;
 };
 
 struct GlueTable {

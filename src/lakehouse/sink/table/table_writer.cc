@@ -41,9 +41,9 @@ bool TableWriter::is_under_other_prefix() const {
   return !stored_->location.empty() && !stored_->location.starts_with(table_location() + "/metadata/");
 }
 
-// Starts an empty Iceberg table with a new UUID. Every metadata file contains that UUID and is named by its
-// hash. So the new table never reuses the key of an old table's file, which garbage collection may be about
-// to delete.
+// Starts an empty Iceberg table with a new UUID. Each metadata file contains the UUID, and is named by the
+// hash of its content. So the new table never reuses the key of an old table's file, which garbage collection
+// may be about to delete.
 void TableWriter::start_new_table() {
   adoption_.reset();
   context_.row.missing_files.clear();
@@ -52,8 +52,9 @@ void TableWriter::start_new_table() {
       make_uuid_v7(context_.sink.executor.clock().wall_us(), context_.sink.random).str();
 }
 
-// Replaces a damaged Iceberg table with an empty one, unless the bucket lacks the last committed window. In
-// such an older copy of the lake the table only seems damaged, and a new table would omit committed windows.
+// Replaces a damaged Iceberg table with an empty one, to be refilled from the bucket. It refuses if the
+// bucket lacks the sink's last commit: the bucket is then an older copy in which the table only seems
+// damaged, and a new table would omit committed records.
 Task<std::optional<RunStop>> TableWriter::discard_damaged(const Committed& pointer, const TableError& error) {
   auto stop = co_await check_bucket_not_behind(context_, lease_, pointer);
   if (stop) co_return stop;
@@ -72,9 +73,9 @@ void TableWriter::set_table(StoredTable stored) {
 
   stored_ = std::move(stored);
   hint_due_us_ = INT64_MIN;
-  // A late PUT of this node, like one of the queue's previous owner, can put back an older version-hint.text.
-  // With maintenance on, the metadata that it names would be deleted, so publish() writes each hint a second
-  // time.
+  // A delayed PUT, even one from this node, can overwrite version-hint.text with an older version, which
+  // names metadata that maintenance will delete. So with maintenance on, the file is written a second time
+  // once such requests have ended.
   if (context_.sink.unit.maintenance)
     earlier_requests_end_us_ = context_.now_us() + context_.sink.node.redo_wait_us;
 }
@@ -158,8 +159,8 @@ Task<TableResult<void>> TableWriter::move_to_prefix() {
   co_return TableResult<void>();
 }
 
-// Does about two seconds of adding the committed windows that the Iceberg table lacks. Windows that are
-// committed before this is complete are added afterwards, in another snapshot.
+// Spends about two seconds adding to the Iceberg table the files of the sink's commits that it lacks; call it
+// again to continue. Commits that are made meanwhile are added afterwards, in another snapshot.
 Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   const std::uint64_t table_k = stored_->table.snapshot_id();
   if (table_k == pointer.k || pointer.dropped || context_.interrupt.any()) co_return TableResult<void>();
@@ -179,8 +180,8 @@ Task<TableResult<void>> TableWriter::adopt(const Committed& pointer) {
   auto stop = co_await adoption_->read_windows();
   if (stop) co_return tl::unexpected(TableError{std::move(*stop)});
 
-  // The files are written to Iceberg manifests even if more will follow, so that a queue holds no list of
-  // files in memory between its steps.
+  // Write the data files found so far to Iceberg manifests now, even if later calls will find more, so that
+  // no list of files stays in memory between calls.
   auto flushed = co_await store_.write_manifests(adoption_->builder());
   if (!flushed) adoption_.reset();
   if (!flushed || !adoption_->complete()) co_return flushed;
@@ -208,8 +209,9 @@ Task<tl::expected<std::string, RunStop>> TableWriter::catch_up(const Committed& 
     if (error.stop.state == QueueState::fenced || error.stop.continuable)
       co_return tl::unexpected(std::move(error.stop));
 
-    // After any other error the Iceberg table keeps lacking windows until a later retry, but new records are
-    // still committed. An empty `why` means that the task was asked to stop, which is not logged as an error.
+    // Any other error leaves the Iceberg table out of date until a later retry, but does not stop the sink
+    // from committing new records. An empty `why` means that the task was asked to stop, which is not logged
+    // as an error.
     error_ = error.stop.why;
     if (!error_.empty()) context_.log.error("table_behind", {{"reason", error_}, {"retry_ms", 60000}});
     retry_at_us_ = context_.now_us() + kCatchUpRetryUs;
@@ -235,14 +237,15 @@ Task<void> TableWriter::publish() {
   }
   context_.row.table = status;
 
-  // Skips writing version-hint.text if there is no table, the write is not due, or the table is under an
-  // earlier key prefix. After a restore from a backup, the hint under that prefix may name a newer snapshot,
-  // and must not be set back.
+  // Skips writing version-hint.text if there is no Iceberg table, if the write is not due, or if the table is
+  // still under a key prefix that the sink used earlier. After a restore from a backup, the file under that
+  // prefix may name a newer snapshot than this node knows, and must not be overwritten.
   if (status.metadata.empty() || is_under_other_prefix() || context_.now_us() < hint_due_us_) co_return;
   context_.publish();
 
-  // A late PUT of the queue's previous owner can put back an older version-hint.text. So the file is written
-  // again once such requests have ended.
+  // A delayed PUT from the node that copied the queue before can overwrite version-hint.text with an older
+  // version. So this write is the last one only if all such requests must have ended; otherwise it is
+  // repeated then.
   const bool final = context_.now_us() >= earlier_requests_end_us_;
   const bool written = co_await store_.write_hint(status.metadata);
   context_.hinted_table = written ? status.metadata : "";

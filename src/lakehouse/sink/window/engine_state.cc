@@ -54,8 +54,9 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
   if (!point.checkpoint || point.checkpoint->k > k) return;
-  // Loads the checkpoint's read offsets. Checkpoint 0 only marks where the start setting `latest` began, so
-  // it is ignored if the setting is now `earliest`; the skipped records are then copied after all.
+  // Loads the checkpoint's read offsets. A checkpoint from before the first commit (k = 0) only records where
+  // QUEEN_S3_START=latest began. It is ignored if the setting is now `earliest`, so that the skipped records
+  // are copied after all.
   if (point.checkpoint->k > 0 || point.checkpoint->t_end <= t_prev)
     table.restore_positions(*point.checkpoint);
 }
@@ -75,9 +76,9 @@ std::int64_t WindowEngine::State::horizon() const {
   return std::min(ceiling, pace == ReadPace::full ? saturating_add(end, unit) : end);
 }
 
-// Returns whether memory pressure should close the open window (the batch of records for the next lake
-// commit) now. With a backlog, most buffered records are newer than the slowest partition's read position,
-// and closing would not free them, so the newer half is evicted instead.
+// Returns whether the buffered records should be committed to the lake now to free memory. A commit can take
+// only records up to the time that the slowest partition has been read to. If most are newer than that, the
+// newer half is dropped instead, to be read again later.
 bool WindowEngine::State::relieve_memory_pressure() {
   const bool under_pressure = std::exchange(force, false);
   if (!under_pressure && ceiling == kForever) return false;
@@ -103,8 +104,8 @@ void WindowEngine::State::try_close() {
   if (pass.completed == 0 || !t_prev) return;
   if (draining && (!finish_open || committed_in_drain)) return;
   if (redo) return try_close_redo();
-  // No window closes while a new listing of the changed partitions is awaited. A sink that is stopping starts
-  // no listing, so it goes on with the last one.
+  // No lake commit begins until the awaited listing of the changed partitions has arrived. A sink that is
+  // stopping requests no listing, so it goes on with the last one.
   if (pass.wanted && !draining) return;
   const bool forced = draining || deleted || relieve_memory_pressure();
   auto decision = decide(detail::Forced{forced});
@@ -115,8 +116,8 @@ void WindowEngine::State::try_close() {
   phase = EngineState::intent;
 }
 
-// Closes a window without records, only to report offsets that left the log before they reached the lake. No
-// further record may arrive to open a normal window.
+// Starts a lake commit without records, only to report offsets that left the log before they were copied. The
+// report cannot wait for a normal commit, because the queue may never get another record.
 void WindowEngine::State::try_close_lost_only() {
   if (table.weight() > 0 || !table.has_lost()) return;
   const std::int64_t known = saturating_sub(pass.last.safe_time, settings.guard_us);
@@ -130,8 +131,8 @@ void WindowEngine::State::try_close_lost_only() {
   phase = EngineState::intent;
 }
 
-// Closes a window whose commit was interrupted, with the time bounds that were stored for it. Does nothing
-// until every record before its end has been read; uploading sooner would replace the object in the bucket by
+// Starts to repeat an interrupted lake commit, with the time range that was stored for it. Does nothing until
+// every record of that range has been read again; uploading sooner would replace the object in the bucket by
 // one with fewer records.
 void WindowEngine::State::try_close_redo() {
   const std::int64_t end = redo->bounds.t_end;
@@ -182,8 +183,9 @@ void WindowEngine::State::committed() {
   k = closing.k;
   committed_end = closing.t_end;
   t_prev = closing.t_end;
-  // With a backlog of a full window or more, keep using the last listing of changed partitions, which stays
-  // valid up to its time. A new one would list every partition again, which can cost far more than a window.
+  // If enough records for another full commit are already buffered, keep using the last listing of changed
+  // partitions, which is still valid for records older than it. Listing every partition again can cost far
+  // more than a commit.
   const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
   pass.wanted = !backlog || pass.rows_to_amortize == 0;
   redo.reset();
@@ -194,15 +196,15 @@ void WindowEngine::State::committed() {
   // Save the partitions' read offsets every `checkpoint_every` windows, but not before the partitions have
   // been listed once: an empty checkpoint would hide an older, useful one.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  // No checkpoint is taken while offsets that left the log have yet to be checked for loss. A restart would
-  // resume after them, and the loss would never be reported.
+  // The read offsets are not checkpointed while some offsets have left the log unread, and the lake has yet
+  // to be searched for them. A restart would resume after them, and a loss would never be reported.
   if (due && pass.completed > 0 && !table.has_unverified_lost())
     next_checkpoint = table.positions(k, closing.t_end);
 }
 
-// Handles a listing of partitions that finds the queue deleted. It counts as a complete listing: the page's
-// `safe_time` was read before the queue was looked up, so a queue that is created again under the same name
-// has no older record.
+// Handles the response that the queue is deleted, when its partitions were being listed. That counts as a
+// complete listing up to `page.safe_time`: the time was read before the queue was looked up, so a new queue
+// of the same name can have no older record.
 void WindowEngine::State::queue_not_found(const ChangedPage& page) {
   const std::int64_t safe_time = page.safe_time;
   table.merge_tombstones(page, std::min(t_prev.value_or(kForever), std::exchange(unreported_from, kForever)));
@@ -236,9 +238,9 @@ void WindowEngine::State::discovered(const ChangedPage& page) {
       page.safe_time, pass.attempt, from_log_start, t_prev, pass.completed == 0 && (k > 0 || redo),
       unreported_from};
   for (const ChangedRow& row : page.partitions) table.merge(row, context);
-  // With the start setting `latest`, the start time is chosen only now, after the listed partitions were
-  // positioned at their ends. It must be later than every record that was thereby skipped. Otherwise a node
-  // that repeats the first window, and finds its records by time, would include skipped ones.
+  // With QUEEN_S3_START=latest, the time from which records are copied is chosen only now, after the listed
+  // partitions were positioned at their ends. It must be later than every skipped record. Otherwise a node
+  // that repeats the first commit, and finds its records by time, would include skipped ones.
   if (!t_prev) {
     t_prev = page.safe_time;
     for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);
@@ -274,8 +276,8 @@ void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
 }
 
 void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
-  // Fetch nothing until all partitions have been listed once. Before that, there is no limit for reading
-  // ahead, and no window could close.
+  // Fetch no records until all partitions have been listed once. Before that nothing can be committed to the
+  // lake, and nothing would limit how much is buffered.
   if (pass.completed == 0) return;
   // Fetch nothing between the pages of a listing of partitions. With a fetch after every page, the listing
   // would never end while partitions are created faster than they are read.

@@ -20,23 +20,23 @@ namespace detail {
 // The state of a discovery pass: a paged listing of the queue's partitions that have changed. An attempt is
 // one traversal of all pages.
 struct DiscoveryPass {
-  bool wanted = true;        // the partitions must be listed again before the next window can close
+  bool wanted = true;        // the partitions must be listed again before the next lake commit can begin
   bool cadence_due = false;  // the polling interval has passed, so the partitions may be listed again
   bool running = false;
   bool page_in_flight = false;
-  bool parked = false;  // the last page of the listing returned an error; retry after the polling interval
+  bool parked = false;  // listing the partitions failed, and is retried after the polling interval
   std::optional<std::int64_t> since;
   std::string after;
   std::uint64_t attempt = 0;  // number of the current attempt to list the partitions, from 1
-  // The broker had applied all records older than this time: the smallest value reported by the pages of the
-  // current listing.
+  // The current listing of partitions reflects all records older than this time. Each page reports such a
+  // time, and this is the smallest.
   std::int64_t safe_time = kForever;
   std::uint64_t rows = 0;
   std::uint64_t completed = 0;  // how many listings of the partitions have been completed since the start
   CompletePass last;
-  // While there is a backlog, the partitions are listed again only after this many more records have been put
-  // into windows, which spreads the cost. Starts at the number of partitions in the last listing, or 0 if
-  // that had one page.
+  // While there is a backlog, this many more records must be committed before the partitions are listed
+  // again, which spreads the cost of listing. Starts at the number of partitions in the last listing, or at 0
+  // if they fitted in one page.
   std::uint64_t rows_to_amortize = 0;
   std::optional<std::int64_t> highest_safe;
   std::optional<std::uint64_t> swept;
@@ -80,19 +80,22 @@ struct WindowEngine::State {
   FetchAction make_fetch(const std::vector<detail::Partition*>& batch);
   void update_complete_through();
 
-  // Returns the timestamp before which records are committed to the lake, or being committed.
+  // Returns the timestamp from which records are still wanted. Older ones are already committed to the lake,
+  // or being committed.
   std::int64_t filter() const;
   detail::TimeRange wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
-  // Returns the timestamp that limits reading ahead. A partition that has been read up to it is not fetched.
+  // Returns the record timestamp up to which the sink reads ahead. No more is fetched from a partition that
+  // has been read that far.
   std::int64_t horizon() const;
   std::int64_t known_safe() const { return pass.highest_safe.value_or(detail::kNever); }
 
   EngineSettings settings;
   EngineState phase = EngineState::filling;
-  bool awaiting_completion = false;  // waiting for a step of a window's commit, or a checkpoint, to finish
+  // A step of a lake commit, or the write of a checkpoint, is still running.
+  bool awaiting_completion = false;
   bool missing = false;
   bool deleted = false;
-  bool resumed = false;  // a window had already been committed to the lake when this engine started
+  bool resumed = false;  // the queue already had a commit in the lake when this object was created
   bool idle_pending = false;
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
@@ -100,20 +103,24 @@ struct WindowEngine::State {
 
   std::uint64_t k = 0;  // number of the last window committed to the lake
   std::optional<std::int64_t> committed_end;
-  std::optional<std::int64_t>
-      t_prev;  // start time of the open window; unset until the setting `latest` has chosen one
-  // Under memory pressure, records with this timestamp or a later one are not buffered.
+  // The start of the next lake commit's time range. With QUEEN_S3_START=latest it is unset until the sink has
+  // chosen where to begin.
+  std::optional<std::int64_t> t_prev;
+  // Records with this timestamp or a later one are left in the log for now. It is lowered when memory is
+  // short, and reset by each commit.
   std::int64_t ceiling = detail::kForever;
-  // After a restore from a backup, the time from which the lake may lack records that no manifest reports as
-  // lost. Used only until the partitions have been listed once.
+  // After a restore from a backup, records from this time on may be missing from the lake without any
+  // manifest reporting them as lost. Used only until the partitions have been listed once.
   std::int64_t unreported_from = detail::kForever;
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
   WindowBounds closing;                    // number and time range of the window being committed to the lake
-  std::shared_ptr<const WindowPlan> plan;  // the records of the window being committed, until their upload
-  // The offset ranges that the window being committed reports as removed from the log before they were read.
+  std::shared_ptr<const WindowPlan> plan;  // the records of the lake commit in progress, until their upload
+  // The offset ranges that left the log before they were copied, which the lake commit in progress will
+  // report as lost.
   std::vector<LostRange> closing_lost;
-  // The broker time since which the open window has had lost offsets to report, but no records.
+  // Since when, in broker time, the sink has had lost offsets to report but no records to commit along with
+  // them.
   std::optional<std::int64_t> lost_only_since;
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;

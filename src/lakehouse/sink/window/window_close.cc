@@ -42,8 +42,8 @@ CloseDecision decide_close(const EngineSettings& settings, const CloseInput& inp
     const bool any = smallest && *smallest < cap;
     if (!any) {
       if (!at_boundary) return out;
-      // Skip all hours or days without records in one step, because the last committed window may have ended
-      // arbitrarily long ago.
+      // The time range of a lake commit never crosses the configured boundary of an hour or a day. Skip all
+      // such periods without records at once, because the last commit may be arbitrarily old.
       out.t_prev = std::max(cap, align_floor(settings.align, std::min(known, smallest.value_or(kForever))));
       continue;
     }

@@ -24,7 +24,8 @@ class DirectoryBuilder {
   struct Plan {
     SealedFiles files;         // the sealed files to index, which no directory file covers yet
     SealedDirectories merged;  // existing multi-file indexes that are merged into the new one
-    // The log's count of file changes before `files` was chosen, to detect later ones.
+    // How often a file of the log had been replaced, truncated or removed when `files` was chosen. If that
+    // count changes during the build, the new index is discarded.
     std::uint64_t swaps = 0;
   };
 

@@ -58,7 +58,8 @@ class FoundJournal {
   Result<detail::JournalRuns> runs_ = detail::JournalRuns::decode({});
   std::uint64_t count_ = 0;
   std::map<std::uint64_t, Bytes> blocks_;
-  // The ranges of intact journal blocks, split at each checkpoint's first block and at damaged blocks.
+  // The ranges of consecutive intact blocks in the checkpoint file's journal. A new range begins after a
+  // damaged block, and at the first block that each checkpoint wrote.
   std::vector<detail::RunPosition> pieces_;
   std::unique_ptr<detail::JournalMerge> merge_;
 };

@@ -158,9 +158,9 @@ void BacklogUpdate::add(BacklogCounters& counters, int sign) const {
     counters.unregistered.messages += sign * unregistered_backlog(view_, pid_, *partition, counters);
 }
 
-// Writes the queue's updated backlog counts. Incomplete counts are written even if unchanged, so that the
-// planner's view of unapplied changes keeps its own copy. Otherwise it would see the store's background
-// counting add this partition as it was before the unapplied change.
+// Writes the queue's updated backlog counts. While the store is still counting the queue in the background,
+// they are written even if unchanged, so that the planner's view gets its own copy. Otherwise that view would
+// see the background count add this partition without the change that is planned but not yet applied.
 void BacklogUpdate::finish() {
   add(*counters_, 1);
   if (*counters_ != *view_.backlog_counters(queue_) || counters_->counted_end() != kPidEnd)

@@ -50,7 +50,8 @@ Hold hold_of(const Queue* queue) {
 }
 
 bool changes_partition_rates(const Queue* before, const Queue& after) {
-  // Shortcut for the usual case: if no unapplied log entry has changed the queue, both are the same object.
+  // Skip comparing the rate limits in the usual case: if no unapplied log entry has changed the queue,
+  // `before` and `after` are the same object.
   if (before == &after) return false;
   static const QueueRow kNoLimits;
   const QueueRow& old = before != nullptr && before->row ? *before->row : kNoLimits;
@@ -70,9 +71,10 @@ std::int64_t first_unread(const TypedView& view, Pid pid, const Partition& parti
   return found > oldest ? *found : first_readable(view, partition);
 }
 
-// Returns when the queue's delay and buffering window (`hold`) let a message of the append `head` be
-// delivered. `head` is missing only if they were configured after that append's metadata was evicted from
-// memory. The delay then counts from the oldest retained message, and the window does not apply.
+// Returns the time from which the queue's options delayedProcessing and windowBuffer (`hold`) allow delivery
+// of the batch of messages `head`. `head` is empty only if the options were set after the batch's metadata
+// was evicted from memory. The delay then counts from the oldest retained message, and windowBuffer does not
+// apply.
 std::int64_t held_until(const Hold& hold, const Partition& partition, const std::optional<AppendView>& head) {
   if (!head) return hold.delay_us > 0 ? partition.oldest_live_at.value_or(0) + hold.delay_us : 0;
   const std::int64_t window_ends =

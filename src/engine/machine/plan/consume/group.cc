@@ -67,10 +67,10 @@ bool register_target(Cycle& cycle, PopTarget& target, const store::GroupRow& row
   return true;
 }
 
-// Registers the group of a pop that names a partition and conflates (gets only the newest message), and
-// creates a cursor in every existing partition. It emits nothing if any partition needs a read from disk. A
-// queue with too many partitions for one command gets no cursors: the registered subscription then says where
-// the group starts.
+// Registers the consumer group of a pop that names a partition and wants only its newest message, and gives
+// the group a cursor in every partition of the queue. It changes nothing if finding any cursor's offset needs
+// a read from disk first. If there are too many partitions for one command, no cursors are created, and the
+// group's registration says where it starts.
 void register_pinned(Cycle& cycle, PopTarget& target, PopOutcome& out) {
   store::GroupRow row = registration(cycle, target);
   // Writing a cursor costs as much as indexing this many partitions.
@@ -121,8 +121,9 @@ std::optional<RequestError> check_target(const PopTarget& target) {
   return std::nullopt;
 }
 
-// Returns an error if the group would have to read compacted records in any partition, which pops cannot do.
-// A refused group tries again with each pop, so the partition that caused the last refusal is checked first.
+// Returns an error if, in any partition, the group's next record has been through Kafka compaction, because
+// pops cannot read such records. Every later pop of the group repeats the check, so the partition that failed
+// it last is checked first.
 std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   const auto check = [&](Pid pid) {
     return check_next_in_log(cycle, target, pid, cycle.view.cursor(pid, target.group_id()));
@@ -144,8 +145,9 @@ std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
 void decide_policy(PopTarget& target, PopOutcome& out) {
   const bool named = target.pop.group != kQueueMode;
   const bool requested = target.pop.conflation.value_or(false);
-  // A registered group's own conflation setting applies. If the queue does not exist, report the requested
-  // setting, which a registration would store.
+  // Decides whether only the newest message of each partition is delivered (conflation). A registered group
+  // keeps its stored setting. If the queue does not exist yet, the requested setting is reported, since the
+  // group would be registered with it.
   const bool effective = target.registration ? target.registration->conflation : requested && !target.queue;
   target.conflation = named && effective;
   out.conflation = out.conflation || target.conflation;
@@ -284,8 +286,9 @@ std::optional<std::int64_t> first_retained_since(const View& view, const ColdDat
     if (start.cold_read.kind != cold_read.kind || start.cold_read.pid != at.pid ||
         start.cold_read.since_us != since)
       continue;
-    // Ignore an earlier search on disk that found no message from `since` on, if more appends have been
-    // evicted from memory since then: it did not cover those, and one of them may match.
+    // A search on disk for the first message from the time `since` on covers only the appends that had been
+    // evicted from memory when it ran. If it found none and more have been evicted since, ignore its result,
+    // because one of those may match.
     if (start.offset > start.cold_read.to && start.cold_read.to < cold_read.to) continue;
     return std::clamp(start.offset, oldest, partition.last_offset + 1);
   }

@@ -88,9 +88,9 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   if (!ensure_group(cycle, command, position, ordinal)) return true;
 
   store::CursorRow row = moved_to(std::move(cursor), *position.offset - 1, cycle.now);
-  // Setting a cursor explicitly counts every message before it as acknowledged, which lets retention delete
-  // them. An offset beyond the partition's end counts none, because that would include messages that have not
-  // been pushed yet.
+  // When a client sets a cursor, all earlier messages count as acknowledged, which lets retention delete
+  // them. If the offset is beyond the partition's end, no message counts as acknowledged, because otherwise
+  // even future messages would.
   const bool beyond_end = row.committed > cycle.view.partition(*pid).value().last_offset;
   row.total_consumed = beyond_end ? 0 : static_cast<std::uint64_t>(*position.offset);
   row.metadata = position.metadata;

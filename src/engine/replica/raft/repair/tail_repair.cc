@@ -27,8 +27,9 @@ std::uint64_t TailRepair::on_asked() {
   return version_;
 }
 
-// Returns whether the cluster has the secret (`marker`) that ends each log record. Without it, records behind
-// damaged bytes cannot be recognised, and a member may be too old to know the messages of a repair.
+// Returns whether the end of the log may be repaired from other members. That needs the cluster's secret
+// `marker`, which ends each log record so that records can be found after damaged bytes. A cluster without
+// one may also have members too old to know the repair's messages.
 bool TailRepair::is_enabled() const {
   return context_.consensus->last_membership().marker != 0;
 }
@@ -79,9 +80,9 @@ void TailRepair::tick(const Doubt& doubt) {
   context_.consensus->set_tail(tail_);
 }
 
-// Starts or continues an attempt (a round) to restore the end of the log from the members' records. A node
-// that has lost nothing takes part too when others may have lost entries, because its log may be the only one
-// that their intact records continue.
+// Starts or continues an attempt to restore the lost end of the Raft log from the records on all members'
+// disks. A node that has lost nothing also tries if others may have lost entries: their surviving records may
+// fit onto the end of its log, and of no other.
 void TailRepair::advance(const Doubt& doubt) {
   INVARIANT(!context_.consensus->status().leads, "the leader repairs its tail");
 
@@ -90,8 +91,8 @@ void TailRepair::advance(const Doubt& doubt) {
     if (doubt.term == 0 && !asked_ && parts_.peers.electorate().in_doubt.empty()) return;
     asked_ = false;
     const std::uint64_t last = context_.consensus->status().last.value;
-    // The downloaded records may take half the memory budget of the entry cache, which without a leader holds
-    // little but the restored entries.
+    // The records downloaded to repair the log may take half the memory budget of the cache of Raft entries.
+    // While there is no leader, that cache holds little but the restored entries.
     round_.emplace(Round{TailPool(context_.self(), last + 1, context_.settings.cache_bytes_max / 2), last});
   }
 
@@ -113,8 +114,8 @@ void TailRepair::advance(const Doubt& doubt) {
 
   if (std::exchange(round_->unused_records, false) || voters_responded) restore(doubt, voters_responded);
 
-  // If all records that fitted in memory have been restored, start the next attempt at once, to fetch those
-  // that did not fit.
+  // The repair downloads only as many log records as fit in memory. If all of those have been restored, start
+  // another attempt at once to fetch the rest.
   if (context_.consensus->status().last.value >= round_->pool.window_end()) {
     asked_ = true;
     return round_.reset();
@@ -135,8 +136,8 @@ bool TailRepair::download_from(NodeId member) {
   if (download.id == 0) download.id = ++last_id_;
   download.repeat_us = context_.now_us() + context_.settings.election_us / 4;
 
-  // This node first reads what recovery truncated from its own log, because that determines up to which entry
-  // it needs the logs of the others.
+  // Before it asks other members, this node reads the records that boot recovery cut off its own log. Their
+  // highest index is the last one that it requests from the others.
   const bool own = member == context_.self();
   INVARIANT(own || round_->downloads.at(context_.self()).done,
             "tail repair asks node {} for records before it has read its own cuts", member.value);
@@ -181,10 +182,10 @@ void TailRepair::on_response(NodeId from, const TailResponse& response) {
   download = {.version = response.version, .from = response.page.next, .done = !response.page.more};
 }
 
-// Appends the rebuilt entries to the log. Those that this node's recovery truncated most recently are
-// appended at once, since that only returns the log to its previous state. Entries from other members or from
-// earlier truncations wait until every voter has responded: a repair never removes entries, so an outdated
-// one would block a newer log that arrives later.
+// Appends to the log the entries that were rebuilt from the collected records. Those that this node's latest
+// boot recovery cut off are appended at once, since that only undoes the cut. All others wait until every
+// voter has responded: a repair never removes entries, so appending an outdated one would rule out a newer
+// entry that arrives later for the same index.
 void TailRepair::restore(const Doubt& doubt, bool voters_responded) {
   const TailPool& pool = round_->pool;
   if (doubt.term != 0) {
