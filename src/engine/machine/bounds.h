@@ -19,14 +19,15 @@ struct Bounds {
   // How many messages after the cursor are searched for the transaction id of an ack without a lease. The ack
   // of a message beyond them fails.
   Bound<std::int64_t> ack_search_messages{1 << 20, AtLeast{1}};
-  // How many messages after the cursor an ack without a lease reads from the log, if their ids are no longer
-  // in memory. The ack of a message beyond them fails.
+  // An ack without a lease must search for its message by transaction id. If the ids are no longer in memory,
+  // it reads at most this many messages after the cursor from the log, and fails if its message is not among
+  // them.
   Bound<std::int64_t> ack_cold_messages{65'536, AtLeast{1}};
   // How many messages before the cursor are searched first to recognise a repeated ack. The search then
   // widens.
   Bound<std::int64_t> ack_look_back_messages{1'024, AtLeast{1}};
-  // The most slots that the deduplication index gives to one fingerprint of a transaction id. A lookup that
-  // finds this many scans the partition's appends instead.
+  // The most offsets that the deduplication hash table stores for one transaction id hash. A lookup that
+  // finds this many may be missing some, so it scans the partition's appends instead.
   Bound<std::size_t> dedup_repeats{32, AtLeast{1}};
 
   // The most partitions whose cursors a seek moves in one step (one command). A larger seek takes more steps.
@@ -67,8 +68,9 @@ struct Bounds {
   // The index from timestamps to offsets has one row for each range of about this many message bytes. A
   // lookup by time reads one such range.
   Bound<std::uint64_t> time_range_bytes{1 << 20, AtLeast{1}};
-  // Roughly how many offset ranges the index by timestamp keeps below a partition's start. Records in the
-  // lake and compacted records outlast retention, so their ranges are merged to stay near this number.
+  // Roughly how many entries the timestamp-to-offset index keeps for offsets that retention has removed from
+  // a partition. Such records may still be read from S3 or in compacted form, so their entries are merged
+  // instead of deleted.
   Bound<std::uint64_t> history_time_ranges{1'024, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),

@@ -21,8 +21,9 @@ class ScanStep {
 
   Task<Result<query::LakeStep>> run() {
     view_.read_ahead = true;
-    // The output files of a merge share their time bounds, so any number of files may have the time at which
-    // the scan resumes. All of those are listed, and enough later ones to fill this step of the scan.
+    // List the data files for this step of the scan: all whose time range includes the time at which the scan
+    // resumes, and a limited number of later ones. The former are not limited, because all files that one
+    // merge writes have the same time range, and the scan may have stopped in any of them.
     auto files = co_await view_.files(view_.live({at_.ts_us, at_.ts_us}));
     if (files)
       files = co_await view_.files(view_.live({at_.ts_us}), files->size() + view_.bounds().scan_groups);
@@ -79,8 +80,8 @@ class ScanStep {
   std::uint64_t bytes_ = 0;
 };
 
-// Calls `visit` with the file's messages within `times`, last row group first. Raises `times.from` to each
-// time that `visit` returns.
+// Calls `visit` with the Parquet file's messages within `times`, last row group first. `visit` returns a time
+// before which it wants no more messages, and `times.from` is raised to that.
 Task<Status> visit_file(LakeView& view, const LiveFile& file, TimeSpan& times,
                         const query::LakeReader::Visit& visit) {
   const auto layout = co_await view.layout(file);

@@ -23,9 +23,9 @@ struct ServedReplicas::Served final : broker::Attachment {
   Served(ServedReplicas& of, std::size_t number, broker::Broker& open, SinkManager& manager)
       : owner(of), group(number), replica(open), sinks(manager) {}
 
-  // Stops the sinks and lake reads that use this replica, and calls `done` once none does, so that the
-  // replica can close. `done` is posted to the lake reader's executor, because after a read has let go of the
-  // replica, the broker's code continues in the same task there, and must finish first.
+  // Stops the sinks and the reads from S3 that use this replica, and calls `done` when the replica can be
+  // closed. `done` is posted to the executor of those reads, so that it runs after the task that dropped the
+  // last reference, which may still be executing the replica's code.
   void release(UniqueFunction<void()> done) override {
     const auto alive = owner.served_.find(group);
     owner.served_.withdraw(group, [&reader = owner.parts_.reader_executor, then = std::move(done)]() mutable {

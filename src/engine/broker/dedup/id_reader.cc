@@ -42,8 +42,8 @@ std::optional<IdReader::Evicted> IdReader::read_rows() {
   return std::nullopt;
 }
 
-// Returns the log time from which the partition's transaction ids belong in the new index file, or nullopt if
-// none of them do.
+// Returns the timestamp of the oldest appends whose transaction ids may go into the new deduplication index
+// file, or nullopt if all of the partition's ids are too old to be needed there.
 std::optional<std::int64_t> IdReader::needed_since_us(const store::Partition& partition, LogId queue) const {
   const auto cutoff = cutoffs_.find(static_cast<QueueTag>(queue.value));
   if (cutoff == cutoffs_.end()) return std::nullopt;

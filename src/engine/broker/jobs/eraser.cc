@@ -139,9 +139,9 @@ Task<Status> Eraser::wait_for_snapshots(Job& job) {
   co_return Status();
 }
 
-// Copies the index in store/PURGED, up to which this node's files are free of erased data, into the
-// replicated state. After a snapshot or a restore that file is missing, so the reported index goes back to 0
-// until the node has cleaned the files that it received.
+// Tells the cluster, through the replicated state, up to which log index this node has removed erased data
+// from its files. That index is in the local file store/PURGED. After a snapshot or a restore the file is
+// missing, so the node reports 0 until it has cleaned the files that it received.
 Task<void> Eraser::report(Job& job) {
   while (true) {
     co_await job.rest(kSecondUs);
@@ -163,17 +163,18 @@ Task<void> Eraser::report(Job& job) {
     update(query::purged_through_flag(status.self.value), *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
       update(query::purged_directory_flag(self->id.value), self->directory_id);
-      // The node reports, in two commands, the index up to which erased data is gone from its files and the
-      // id of its data directory. Normally the index goes first, so that an old index is never taken to
-      // describe a new directory. The first report is reversed, because an index without a directory id would
-      // count for any directory.
+      // The node reports two values, in one command each: the log index up to which erased data is gone from
+      // its files, and the id of its data directory. Normally the index goes first, so that the index of a
+      // replaced directory is never paired with the new id. If no id is stored yet, the id goes first,
+      // because an index without one would be trusted for any directory.
       if (reads_.index_in(query::purged_directory_flag(self->id.value)) == 0) std::ranges::reverse(commands);
     }
 
     if (commands.empty() && replicator.role() == replica::Role::leader) commands = progress_of_erasures();
     for (machine::Command& command : commands) {
       const auto result = co_await submit_for(job, pipeline_.submitter().run_step(std::move(command)));
-      // After a failure, skip the remaining commands. The job builds them again a second later.
+      // If a command that reports an erasure's progress fails, skip the rest. The loop builds them again a
+      // second later.
       if (!result) break;
     }
   }

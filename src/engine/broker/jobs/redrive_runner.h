@@ -22,7 +22,8 @@ class RedriveRunner {
  private:
   struct Redrive {
     query::RedriveSelection selection;
-    std::size_t taken = 0;  // how many of the dead letters in selection.oldest have been handled
+    // How many of the dead letters in `selection.oldest` have been sent back for delivery or skipped.
+    std::size_t taken = 0;
     std::int64_t rate = 0;  // the dead letters to redeliver per second
     std::int64_t due_mono_us = 0, step_took_us = 0;
   };

@@ -41,16 +41,18 @@ class RowEvictor {
   const ReplicaContext context_;
   IdIndex& index_;
   const Host host_;
-  // A recent applied index and its time. The time becomes `durable_us_` once a checkpoint includes the index.
+  // A recently applied log index and its time. Once a checkpoint includes that index, every batch appended
+  // before that time is checkpointed, and `durable_us_` advances.
   Mark next_mark_;
   // Every batch that was appended before this time is included in a checkpoint.
   std::int64_t durable_us_ = 0;
-  // The next eviction removes from memory the rows of batches appended before this time; 0 = the current
-  // time.
+  // The next eviction drops from memory the metadata and transaction ids of the batches appended before this
+  // time; 0 = not chosen yet.
   std::int64_t older_half_us_ = 0;
   // True if the rows of appended batches were near their memory budget at the last check.
   bool was_due_ = false;
-  // The size of the store rows that could not be evicted from memory. They do not count against the budget.
+  // The bytes of append metadata that the last eviction had to leave in memory. They do not count against the
+  // memory budget that triggers evictions.
   std::uint64_t held_bytes_ = 0;
   std::int64_t held_at_us_ = 0;      // The monotonic time at which `held_bytes_` was measured.
   std::int64_t maintain_at_us_ = 0;  // The monotonic time of the next maintenance of the deduplication index.

@@ -7,9 +7,9 @@
 namespace queen::broker {
 namespace {
 
-// The most times that a command is submitted again with rows that were evicted from memory and had to be read
-// from the log. During such a read, more rows may be evicted and other pops may lease messages, so that the
-// planner asks for another read.
+// The most times that a command is submitted again because planning it needed message metadata that had left
+// memory and had to be read from the log. Once may not be enough: during the read, more metadata may be
+// evicted, or other pops may lease the messages.
 constexpr int kEvictedRoundsMax = 16;
 // The most times that a pop is submitted again if it reads the lake or has had a failed read. The limit is
 // high, because the pop may pass over many partitions whose messages have expired or are lost.
@@ -50,8 +50,8 @@ struct ReadFailures {
     return queues.serve_last(pop, pid);
   }
 
-  // Returns whether a pop must fail with its first read error, which it does only if it has leased nothing.
-  // `outcome` is null for other commands, but is then not used, because only pops record failures.
+  // Returns whether a pop must fail with its first read error: it must if a read has failed and it has leased
+  // nothing. `outcome` may be null if the command is not a pop, because no read errors are recorded then.
   bool must_report(const machine::PopOutcome* outcome) const {
     return !all.empty() && outcome->claims.empty();
   }
@@ -89,8 +89,8 @@ bool needs_lake(const ColdLake* lake, const EvictedRows& rows) {
          });
 }
 
-// Reads from the log or the lake the rows that a pop needs and that were evicted from memory. Starts and ends
-// on the reader threads. A failure of the lake only makes the pop pass over a partition.
+// Reads, from the log or the lake (S3), the message metadata that a pop needs and that is not in memory.
+// Starts and ends on the reader threads. A failure of the lake only makes the pop skip a partition.
 Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::PopCommand& pop,
                                        const machine::PopOutcome& asked, EvictedRows& rows,
                                        ReadFailures& failures) {
@@ -111,8 +111,8 @@ Task<RequestResult<void>> read_for_pop(const ReplicaContext& context, machine::P
   co_return RequestResult<void>();
 }
 
-// Reads from the log or the lake the evicted rows that a command other than a pop needs. Runs on the reader
-// threads. `ack` is null unless the rows are for an ack.
+// Reads, from the log or the lake (S3), the message metadata that a command other than a pop needs and that
+// is not in memory. Runs on the reader threads. `ack` is null unless the metadata is for an ack.
 Task<RequestResult<void>> read_evicted_rows(const ReplicaContext& context, machine::AckCommand* ack,
                                             EvictedRows& rows) {
   if (ack != nullptr)
@@ -139,8 +139,8 @@ machine::AckCommand* ack_of(machine::Command& command, const EvictedRows& rows) 
   return nullptr;
 }
 
-// Returns the error for a command that has been submitted the maximum number of times, and for which the
-// planner still asks for rows that were evicted from memory.
+// Returns the error that tells the client to retry, for a command that still needs more message metadata from
+// disk after the maximum number of reads.
 RequestResult<machine::Outcome> refusal_after_last_round(machine::Command& command) {
   const std::string what = acks_of(command).empty() ? "partitions" : "partition";
   return refusal_of(command, {ErrorCode::retry, what + " changed during the read; retry"});

@@ -91,8 +91,8 @@ class Checkpointer {
     std::optional<Status> status;
   };
   bool nothing_changed() const;
-  // Begins a checkpoint: writes the logs' metadata into the store, and marks which changed rows belong to the
-  // checkpoint. The caller must fetch them with Store::collect_delta().
+  // Begins a checkpoint: writes the logs' metadata into the store, and assigns the store's changes so far to
+  // this checkpoint. The caller must then copy the changed rows with Store::collect_delta().
   Running begin_delta();
   void put_log_rows(const std::vector<qlog::LogFiles>& files);
   Status write(const store::Delta& delta);

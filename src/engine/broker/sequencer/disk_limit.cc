@@ -40,8 +40,8 @@ bool DiskLimit::volume_full() {
     set(true, 100);
     return true;
   }
-  // There was no reserve to release. Measure the volume again, since it may have filled after the last check,
-  // and report whether small writes still fit.
+  // There was no reserve file to delete for space. Measure the volume again, since it may have filled after
+  // the last check, and return whether it has enough free space to retry the failed write.
   check();
   const auto usage = disk_.volume(directory_);
   return usage && usage->free_bytes >= kRetryFreeBytesMin;

@@ -60,14 +60,15 @@ std::vector<LogId> touched_logs(const machine::Entry& entry, const qlog::Layout&
   std::vector<LogId> logs;
   const LogOf log_of{{layout, view, exists}};
   for (const auto& effect : entry.effects) {
-    // These changes to the state of Kafka producers select no log, because they occur together with appends.
-    // Routing them to the system log would add the sync of a second log to each of those appends.
+    // An entry is written to the log of each of its changes, but these changes to Kafka state add no log.
+    // They accompany appends, each of which would otherwise have to sync the system log as well as its
+    // queue's log.
     if (std::holds_alternative<machine::SequenceSet>(effect) ||
         std::holds_alternative<machine::TransactorSet>(effect) ||
         std::holds_alternative<machine::TimeRangeSet>(effect))
       continue;
-    // An update of a group's rate limit state selects no log. It occurs together with new leases, and must
-    // not add the sync of another log to their entry.
+    // An update of a group's rate limit adds no log to those that the entry is written to. It accompanies new
+    // leases, which would otherwise have to wait for the sync of a second log.
     if (std::holds_alternative<machine::GroupRateSet>(effect)) continue;
 
     const LogId log = std::visit(log_of, effect);

@@ -84,8 +84,8 @@ std::size_t concurrent_pops(Cycle& cycle, const PopTarget& target) {
   return std::max<std::size_t>(cycle.pops_by_group[{target.tenant, target.name, target.pop.group}], 1);
 }
 
-// Sets the pop's batch size and number of partitions. They come from the request, unless it lets the planner
-// choose them from the group's throughput and the partitions that have messages.
+// Sets how many messages and partitions the pop may lease. The request gives both limits, or asks for
+// automatic ones, which follow the group's throughput and the number of partitions that have messages.
 void choose_dimensions(Cycle& cycle, const PopTarget& target, GroupHint& hint, PopOutcome& out) {
   const PopCommand& command = target.pop;
   out.batch = std::max<std::uint32_t>(command.batch, 1);
@@ -152,8 +152,8 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
   std::optional<std::int64_t> served_priority;
   std::size_t claims = 0;
   for (const auto& [name, priority] : queues) {
-    // If one of a pop's reads from disk fails, all of them do. So once the pop has requested reads, stop
-    // before the queues that are known to be unreadable, which come last.
+    // Queues that this node has failed to read from disk are sorted last. Skip them if the pop already needs
+    // disk reads for other queues, because one failed read would make those fail too.
     if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
 
     PopTarget target{command.tenant, pop, name};

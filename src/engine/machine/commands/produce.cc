@@ -56,15 +56,15 @@ class SequenceCheck {
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
   }
 
-  // Returns how many records the Kafka transaction that began at `began_at` has staged for the partition. A
-  // count written in the same log entry as that beginning is ignored, because it may belong to the previous
-  // transaction.
+  // Returns how many uncommitted records the Kafka transaction that began at `began_at` has for the
+  // partition. A count that was stored at or before that time may be the previous transaction's, so the
+  // result is then 0.
   std::int64_t staged_since(std::int64_t began_at) const {
     return continues_row() && row_->written_at > began_at ? row_->staged : 0;
   }
 
-  // Adds this batch to the producer's recent batches in the partition, and emits that sequence row. `staged`
-  // is how many records the open transaction now has for the partition.
+  // Stores the batch's sequence numbers and offset among the producer's recent batches in the partition, so
+  // that a retry is recognised. `staged` is how many uncommitted records the open transaction now has there.
   void record(std::int64_t base_offset, std::int64_t staged) && {
     if (!continues_row())
       row_ = store::SequenceRow{.topic_id = batch_.topic_id, .epoch = batch_.producer.epoch};
@@ -80,21 +80,22 @@ class SequenceCheck {
       if (batch_.append_time_ms < 0) times.clear();
     }
 
-    // Extra lifetime for the producer's sequence row, so that few batches have to update the expiry index.
+    // A producer's stored sequence numbers are kept this much longer than required, so that their expiry time
+    // need not be updated for every batch.
     constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;
     if (row_->expires_at < cycle_.now + kSequenceExpiryUs)
       row_->expires_at = cycle_.now + kSequenceExpiryUs + kSlackUs;
     cycle_.emit(SequenceSet{std::move(key_), std::move(row_)});
   }
 
-  // Call it for a Kafka batch that is refused for now and will be sent again. If any sequence number would be
-  // accepted from the producer, as after its sequence row has expired, its next batch could be stored before
-  // the retry. So this emits a sequence row that accepts only the refused batch next.
+  // Keeps a Kafka producer's later batches from overtaking this one, which is refused for now and will be
+  // sent again. They could if the broker would accept any sequence number, as after it has forgotten the
+  // producer. In that case this stores a state in which only the refused batch is accepted next.
   void keep_place() && {
     const bool resumes = resumes_after_restore();
     if (!takes_any_sequence() && !resumes) return;
-    // Record a placeholder batch whose sequence numbers end just before those of the refused batch. They
-    // begin at -1, so that no real batch is taken for a retry of the placeholder.
+    // Pretend that the producer's last batch ended just before the refused one, which is thus expected next.
+    // The made-up batch begins at sequence number -1, so that no real batch is taken for a retry of it.
     store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
     row.batches.push_back({-1, sequence_after(batch_.sequence, INT32_MAX), -1});
     if (resumes) row.written_at = cycle_.now;
@@ -187,7 +188,8 @@ class ProducePlanner {
     return store_records(batch, records, cost, transactor, sequence);
   }
 
-  // Sets `topic_`. Returns whether it is still the topic that the batch was prepared for.
+  // Looks up the batch's topic into `topic_`. Returns false if the topic has been deleted, recreated or
+  // changed since the request was parsed, or lacks the batch's partition.
   bool load_topic(const ProduceBatch& batch) {
     if (!topic_ || topic_->name != batch.topic)
       topic_ = find_topic(cycle_.view, command_.tenant, batch.topic);
@@ -229,9 +231,9 @@ class ProducePlanner {
     cycle_.emit(FlagSet{std::string(kDistinctKeyNamesFlag), store::encode_i64_row(begins_at)});
   }
 
-  // Returns whether to store the count and the timestamps of the records that an open Kafka transaction
-  // holds. A topic with a partition per key uses neither, and builds before kKafkaStorageVersion cannot read
-  // rows that have them.
+  // Returns whether to store the count and the timestamps of an open Kafka transaction's uncommitted records.
+  // They are omitted for a topic that has one partition per record key, which does not use them, and while
+  // the cluster's data format is too old to have these fields.
   bool tracks_staged(const ProduceBatch& batch) const {
     return !batch.keyed && data_version(cycle_.view) >= kKafkaStorageVersion;
   }

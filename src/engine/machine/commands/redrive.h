@@ -13,8 +13,9 @@ namespace queen::machine {
 struct RedriveStartCommand {
   static constexpr std::size_t kCommandId = 34;
   using Outcome = struct RedriveOutcome;
-  // A tenant whose dead letters have used up its memory reserve must still be able to redrive them. The
-  // command adds one row, and a tenant has at most kKeptMax of those.
+  // The tenant's memory quota never refuses this command, so that a tenant whose dead letters fill its quota
+  // can still have them redelivered. It stores only one job record, and a tenant has at most kKeptMax of
+  // those.
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   // The most redrives of a tenant that may be running, and that are stored, including finished ones.
   static constexpr std::size_t kRunningMax = 16, kKeptMax = 100;

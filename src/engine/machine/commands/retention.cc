@@ -68,8 +68,8 @@ class RetentionPlanner {
     return known->second;
   }
 
-  // Returns whether an append with this timestamp ends just before `end`. For appends that are no longer
-  // described in memory it trusts the retention scanner, which read the log's index.
+  // Returns whether the message at offset `end` - 1 is the last of an append (one push) with this timestamp.
+  // If that append's metadata has left memory, returns true: the caller's values come from the log's index.
   bool ends_append(Pid pid, const store::Partition& partition, std::int64_t end,
                    std::int64_t timestamp) const {
     if (end > partition.last_offset + 1) return false;
@@ -86,9 +86,9 @@ class RetentionPlanner {
     const RetentionLimits limits(*queue.row);
     if (!limits.any() || move.log_start > partition.last_offset) return false;
 
-    // Each append has a distinct timestamp, so equal timestamps on both sides of the new start mean that it
-    // falls inside an append. That append still counts in full, which overstates the bytes that stay. So in
-    // this case ignore retentionBytes, and check the move only against retentionMessages.
+    // Each append (one push) has its own timestamp. So if the last removed and the first kept message have
+    // the same one, the removal splits an append. The size of the removed part is unknown, so only the limit
+    // on the message count can then justify the removal, not the limit on bytes.
     const bool cuts = move.oldest_live_at == move.log_timestamp;
     const std::int64_t bytes =
         cuts ? 0 : partition.retained_bytes - static_cast<std::int64_t>(move.retained_bytes);
@@ -107,8 +107,8 @@ class RetentionPlanner {
   bool log_moves(const RetentionMove& move, const store::Partition& partition, const store::Queue& queue) {
     if (move.log_timestamp == 0 || move.log_start <= partition.log_start) return false;
     if (move.log_start_from != partition.log_start) return false;
-    // Retention waits while the log cleaner is compacting the partition. Moving the start would abort the
-    // compaction pass, and under steady retention no long pass would ever finish.
+    // Retention removes nothing from a partition while Kafka log compaction is running on it. A removal would
+    // abort the compaction, so under steady retention a long one would never finish.
     if (store::kBases.get(cycle_.view, move.pid).value_or(store::BaseRow()).pass.pid.value != 0) return false;
 
     if (beyond_limits(move, partition, queue)) return true;
@@ -157,13 +157,13 @@ class RetentionPlanner {
   // sink has yet to commit those messages.
   std::unordered_map<store::QueueId, std::int64_t> held_from_;
   std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // the idle partitions deleted so far, by queue
-  // The partitions that this log entry has deleted or whose start it has moved. Retention changes each at
-  // most once per entry.
+  // The partitions that retention has already deleted, or removed old data from, in the log entry being
+  // planned. It changes each at most once per entry.
   std::unordered_set<std::uint64_t> moved_;
 };
 
-// Plans the eviction of append rows, the in-memory copies of transaction ids, that are still inside the
-// deduplication window, to keep them within their memory budget.
+// Plans which transaction ids to drop from memory to stay within the memory budget, although deduplication
+// still needs them. They are looked up on disk from then on.
 class EvictionPlanner {
  public:
   EvictionPlanner(Cycle& cycle, const EvictRowsCommand& command)
@@ -181,8 +181,8 @@ class EvictionPlanner {
   }
 
  private:
-  // Evicts the partition's old append rows (its transaction ids) from memory. Returns false if the command
-  // has reached `rows_max` and the partition has more to evict.
+  // Evicts from memory the metadata and transaction ids of the partition's old appends. Returns false if the
+  // command's limit on evicted appends (`rows_max`) was reached before the partition was finished.
   bool evict(Pid pid) {
     const auto partition = cycle_.view.partition(pid);
     if (!partition || partition->rows_start > partition->last_offset || partition->created_at >= before_)
@@ -206,8 +206,8 @@ class EvictionPlanner {
     });
     if (rows_start == partition->rows_start) return finished;
 
-    // Raise kEvictedBeforeFlag to the cutoff time of this eviction. Pushes then know that older transaction
-    // ids may be missing from memory, and look for duplicates of them on disk.
+    // Store this eviction's cutoff time in the replicated state, unless a later one is there. Pushes then
+    // know that older transaction ids may be missing from memory, and look for duplicates on disk.
     const bool is_first = !std::exchange(evicted_any_, true);
     if (is_first && before_ > evicted_before_us(cycle_.view))
       cycle_.emit(FlagSet{std::string(kEvictedBeforeFlag), store::encode_i64_row(before_)});

@@ -47,7 +47,8 @@ struct RetentionCommand {
   std::vector<RetentionMove> moves;
   std::int64_t txn_window_min_us = 0;
   std::int64_t cleanup_us = 0;  // idle time before an empty partition is deleted; 0 = never
-  bool rows_window = true;  // evict transaction ids from memory once they have left the deduplication window
+  // Whether to evict transaction ids from memory once they are too old to be used for deduplication.
+  bool rows_window = true;
   // The most dead letters of removed messages to delete in each partition. With 0, retention keeps dead
   // letters.
   std::uint32_t dead_letters_max = 0;
@@ -84,7 +85,8 @@ BOOST_DESCRIBE_STRUCT(EvictRowsCommand, (), (before_us, rows_max, from_pid))
 
 struct EvictRowsOutcome {
   static constexpr std::size_t kOutcomeId = 27;
-  // Some rows were not evicted, because a queue's delay, window buffer or maxSize still needs them.
+  // True if the metadata of some old appends had to stay in memory, because a queue needs it to enforce
+  // delayedProcessing, windowBuffer or maxSize.
   bool held = false;
   std::optional<std::uint64_t> resume_from;  // the partition id for the next step; nullopt when done
 };

@@ -54,8 +54,9 @@ std::uint64_t result_bytes(const Outcome& outcome) {
   return transaction != nullptr ? kv_result_bytes(transaction->kv) : 0;
 }
 
-// The result of a forwarded command (`recorded`) counts several times against the memory budget for
-// responses, because it is also copied into the Raft entry, the log and the message to each follower.
+// A result counts its size against the memory budget for responses. That of a command forwarded by another
+// node counts several times, because it is also copied into the Raft entry, the log and the message to each
+// follower.
 std::uint64_t result_charge(const Outcome& outcome) {
   constexpr std::uint64_t kRecordedCopies = 5;
   return result_bytes(outcome) * (outcome.recorded ? kRecordedCopies : 1);

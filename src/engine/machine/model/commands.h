@@ -82,8 +82,9 @@ struct Command {
   // Set if another node forwarded the command to this leader. If the command changes state, its outcome is
   // then recorded in the log entry, where the forwarding node reads it.
   std::optional<Origin> origin = std::nullopt;
-  // The results of the deduplication lookups that an earlier attempt asked for in Outcome::id_lookups. Never
-  // sent to another node.
+  // What the search on disk found for transaction ids that may be duplicates but are no longer in memory. Set
+  // when the command is submitted again after Outcome::id_lookups asked for that search. Never sent to
+  // another node.
   IdAnswers evicted_ids = {};
   // If not 0, the command is based on what this node knows as the leader of this Raft term. The command is
   // then never forwarded, and fails with not_leader in any other term.

@@ -38,7 +38,7 @@ inline constexpr std::size_t kHashBytes = 16;  // size of a transaction id hash
 struct StoredPayload {
   SharedBytes bytes;  // the encoded messages, possibly compressed with zstd, or a Kafka batch as it arrived
   bool compressed = false;
-  bool settled = false;         // compression was already attempted; `bytes` is final
+  bool settled = false;         // true once compression has been tried, so that it is not tried again
   std::uint32_t raw_bytes = 0;  // size before compression
 };
 
@@ -320,14 +320,14 @@ struct StagedInsert {
   store::StagedRow row;
 };
 
-// Replaces the row that describes a partition's compacted records (its base), or deletes it if `row` is
-// empty. Ignored if the partition does not exist.
+// Replaces the description of the records that Kafka log compaction has kept for a partition, or deletes it
+// if `row` is empty. Ignored if the partition does not exist.
 struct BaseSet {
   static constexpr EffectKind kKind{54, {kKafkaStorageVersion}};
   Pid pid;
   std::optional<store::BaseRow> row;
-  // If set, the effect allocates a partition id, `row->pass.pid`, under which the log cleaner writes its new
-  // blocks.
+  // If set, the effect also takes the next unused partition id, `row->pass.pid`. Kafka log compaction writes
+  // the records that it keeps to the log under that id.
   bool allocates = false;
 };
 
@@ -335,10 +335,11 @@ struct BaseSet {
 // changes no row of the store.
 struct BlockAppend {
   static constexpr EffectKind kKind{55, {kKafkaStorageVersion}};
-  // The transaction id of the message that holds a block of compacted records.
+  // Kafka log compaction packs the records that it keeps into blocks, each stored as one message. All such
+  // messages have this fixed transaction id.
   static constexpr std::string_view kTransactionId = "block";
-  // The partition id under which the block is stored in the log, which is not that of the compacted
-  // partition.
+  // Blocks of compacted Kafka records are stored in the log under a partition id of their own. This is that
+  // id; `pid` is the partition that the records came from.
   Pid chain;
   // The offset under which the block is stored in the log, which is that of the last record in the block.
   std::uint64_t offset = 0;

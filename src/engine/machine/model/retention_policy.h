@@ -28,11 +28,12 @@ struct Cutoffs {
   // The transaction ids of messages before this time are forgotten, provided that the messages have been
   // removed.
   std::int64_t txns = kNever;
-  // The in-memory rows that describe appends before this time are evicted. It is the cutoff for transaction
-  // ids (`txns`), or earlier if pops need the rows to evaluate delayedProcessing or windowBuffer.
+  // The metadata of appends before this time is evicted from memory. It equals the cutoff for transaction ids
+  // (`txns`), or is earlier if pops need the timestamps to delay delivery (delayedProcessing, windowBuffer).
   std::int64_t rows = kNever;
 
-  // Returns the latest cutoff that deletes messages, or kNever if the queue keeps them forever.
+  // Returns the latest of the times before which a retention rule removes messages, or kNever if the queue
+  // keeps them forever.
   std::int64_t furthest() const;
 };
 // Returns the times before which retention may remove the queue's data. `sink_end_us` is the time up to which
@@ -87,8 +88,8 @@ std::int64_t removed_before_us(const store::QueueRow& queue, std::int64_t now_us
 // log.
 void keep_history_times(store::QueueRow& row, const store::QueueRow& old, std::int64_t now_us);
 
-// Returns the timestamp from which the rows that describe appends must stay in memory, because pops need them
-// to evaluate delayedProcessing or windowBuffer.
+// Returns the time from which the metadata of appends must stay in memory, because pops need their timestamps
+// to delay delivery (the options delayedProcessing and windowBuffer).
 std::int64_t rows_needed_from(const store::QueueRow& queue, std::int64_t now_us);
 
 // Names a replicated timestamp. The transaction ids of appends before that time may have been evicted from
@@ -104,9 +105,9 @@ struct Completion {
   // without a cursor. Each is nullopt if there is no such group.
   std::optional<std::int64_t> committed;
   std::optional<std::int64_t> wanted_us;
-  // Each retained message up to this offset has been acknowledged by some group. A cursor is evidence only
-  // for the `total_consumed` messages that end at its committed offset, because its group may have skipped
-  // earlier ones.
+  // Each retained message up to this offset has been acknowledged by some group. A committed offset alone
+  // does not prove that, because a group may have skipped messages. So only as many messages before it are
+  // counted as the group has consumed.
   std::int64_t acknowledged = -1;
 };
 struct RegisteredGroup {

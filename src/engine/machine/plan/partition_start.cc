@@ -46,8 +46,8 @@ std::optional<Removal> measure_removal(const Cycle& cycle, const ColdData& known
   if (end <= partition.log_start) return Removal{partition.log_start};
   if (end > partition.last_offset) return removal_of_all(partition);
 
-  // The appends examined below include the one with the first message that stays, because its timestamp
-  // becomes the partition's `oldest_live_at`.
+  // Remove at most `removal_messages` messages at once. The scan below also reads the first message that
+  // stays, whose timestamp the partition stores as that of its oldest message.
   Removal out{std::min(end, partition.log_start + cycle.bounds.removal_messages), 0,
               partition.oldest_live_at};
   const std::int64_t last_evicted = std::min(out.end, partition.rows_start - 1);

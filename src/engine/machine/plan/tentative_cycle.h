@@ -36,8 +36,8 @@ class TentativeCycle {
 
   Cycle& cycle() { return cycle_; }
 
-  // Moves the tentatively planned effects into the parent's log entry. Call at most once. The effects are
-  // executed again because some rows record an effect's position in the entry.
+  // Accepts the changes that were planned on trial, and adds them to the real log entry. Call at most once.
+  // They are executed again there, because some stored values depend on a change's position in its entry.
   void commit() {
     INVARIANT(parent_.entry.effects.size() == parent_effects_, "the parent had {} effects, and now has {}",
               parent_effects_, parent_.entry.effects.size());

@@ -68,7 +68,8 @@ class MessageReads {
   };
   using Queues = std::map<std::string, std::shared_ptr<const QueueInfo>>;
 
-  // The consumer groups of the queried queues.
+  // Collects which consumer groups read the queues that a message listing covers: the named groups, and
+  // whether the default group (queue mode) does.
   struct Readers {
     std::set<std::string> named;
     bool queue_mode = false;

@@ -190,8 +190,8 @@ Status QueueReads::add_queue(const std::string& tenant, const std::string& queue
     out.time_us.max = std::max(out.time_us.max, age);
   };
 
-  // `cold` collects the partitions whose first unconsumed message has no timestamp in memory. The timestamps
-  // are looked up in the log's index after each batch of partitions, when the store's lock is released.
+  // The partitions, each with an offset, whose oldest unconsumed message has no timestamp in memory. Those
+  // timestamps are read from disk after each batch of partitions, when the store's lock is not held.
   std::vector<std::pair<Pid, std::int64_t>> cold;
   CursorScan scan(store_, clock_, tenant, queue);
   bool more = true;

@@ -24,7 +24,8 @@ struct RaftContext {
   // On the leader, true while a voter's disk usage is above its limit. Fewer log entries are then kept for
   // learners that lag; see PeerTracker::purge_floor().
   bool voter_lacks_space = false;
-  // Limits the log entries that are kept for learners, by the free space on this node's own volume.
+  // Decides when old log entries that only lagging Raft learners still need are dropped, so that they do not
+  // fill this node's disk.
   LearnerHold learner_hold{};
 
   NodeId self() const { return settings.self; }

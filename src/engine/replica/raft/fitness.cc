@@ -47,9 +47,9 @@ void Fitness::lead(Trouble trouble, std::string_view reason) {
   majority_lacks_space_ = static_cast<std::size_t>(with_space) <= context.membership().voters() / 2;
   context.voter_lacks_space = trouble.volume_full || std::cmp_less(with_space, context.membership().voters());
 
-  // A member counts as healthy unless it has recently reported a disk problem. That is reliable only after
-  // this leader has listened for an election timeout: a new leader has had no reports yet, and if its process
-  // was paused, the reports have expired.
+  // A leader with a disk problem hands over to a member that has not recently reported one. It first listens
+  // for an election timeout, because a new leader has had no reports yet, and one whose process was paused
+  // has only expired ones, so every member would look healthy.
   const std::int64_t listened_us = std::min(parts_.leadership.led_for_us(), context.now_us() - resumed_us_);
   if (trouble != Trouble{} && listened_us >= context.settings.election_us)
     parts_.leadership.transfer_to_fitter(trouble, reason);

@@ -14,7 +14,7 @@
 
 namespace queen::sink {
 
-// Offsets of records that left the log before the sink had copied them to the bucket.
+// A range of offsets whose records were removed from the broker's log before the sink could copy them to S3.
 using LostRange = OffsetRange;
 
 struct ManifestObject {
@@ -41,7 +41,9 @@ struct Manifest {
   std::uint64_t partitions = 0;                // distinct partitions with records
   std::optional<std::int64_t> min_ts, max_ts;  // range of the records' timestamps, µs; unset without records
   std::vector<LostRange> lost;
-  std::string previous = {};  // key of the previous window's manifest, if that is under another key prefix
+  // The S3 key of the previous commit's manifest. Set only if the sink's key prefix has changed since then;
+  // otherwise that key is derived from this manifest's.
+  std::string previous = {};
   std::string writer;
   std::int64_t committed_at_us = 0;  // the writing node's wall clock; stored in whole milliseconds
   lake::Columns columns = {};
@@ -49,7 +51,8 @@ struct Manifest {
   std::vector<std::uint64_t> misfits = {};
   bool message_columns = false;
   Operation operation = Operation::append;
-  // Key of the list of live files that applies from this window on; empty if maintenance has written none.
+  // The S3 key of the list of the table's live data files, as table maintenance last wrote it; empty if it
+  // never has.
   std::string inventory = {};
   // The time spans whose records are in the lake but not in the log, because the log was restored from a
   // backup.
@@ -76,8 +79,8 @@ Result<Manifest> parse_manifest_at(std::string_view key, std::string_view json);
 // Returns the key of the previous window's manifest. `key` is the key of `manifest` itself.
 std::string previous_manifest_key(const Manifest& manifest, std::string_view key);
 
-// Returns whether `manifest` has the window bounds, format and writer that `intent` announced, and belongs to
-// this sink, tenant and queue.
+// Returns whether `manifest` belongs to this sink, tenant and queue, and describes the upload that was
+// recorded in `intent` before it began: the same time range, format and writer.
 bool matches(const Manifest& manifest, const Intent& intent, std::string_view sink, const LakePath& path);
 
 }  // namespace queen::sink

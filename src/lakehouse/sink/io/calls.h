@@ -40,8 +40,9 @@ class BrokerCalls {
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
-  // Returns whether every node can read checkpoints that are split into several objects. The same data
-  // version introduced those and compressed Iceberg metadata.
+  // Returns whether every node can read a sink checkpoint (its saved read positions) that is split into
+  // several S3 objects. That came with the same format version as gzipped Iceberg metadata, so the test is
+  // the same.
   bool reads_checkpoint_parts() const { return reads_gzip_metadata(); }
   Executor& executor() { return executor_; }
 
@@ -72,7 +73,8 @@ class StoreCalls {
   Executor& executor_;
 };
 
-// Formats an error for status and logs, prefixed with the failed step: `kv intent: …`.
+// Formats an error for the sink's status and logs. `what` names the operation that failed, and becomes the
+// prefix of the text.
 std::string format_error(std::string_view what, const CallError& error);
 std::string format_error(std::string_view what, const s3::S3Error& error);
 

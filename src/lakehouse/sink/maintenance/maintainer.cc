@@ -30,8 +30,9 @@ void record_failure(QueueContext& context, const std::string& message) {
   if (Job* job = context.sink.shared.job) job->fail("a pass failed; see the status of the sink");
 }
 
-// Visits the KV rows under `prefix`, which hold either a TablePolicy or a MaintenanceState for each queue.
-// Both are parsed as a MaintenanceState; from a TablePolicy that yields only the queue's name.
+// Visits the KV rows under `prefix`, one for each queue: either the operator's settings for its table
+// (TablePolicy) or the progress of the table's maintenance (MaintenanceState). Both are parsed as the latter,
+// so for the former only the queue's name is valid.
 Task<std::optional<CallError>> each_maintenance_row(
     BrokerCalls& calls, std::string prefix,
     std::function<void(const MaintenanceState&, std::uint64_t version)> visit) {
@@ -113,8 +114,8 @@ class Maintainer::Pass {
     const auto read = co_await job_.sink.calls.kv(std::move(ops));
     if (!read || read->ops.size() != 3) co_return false;
 
-    // Maintenance commits a change of the user-defined columns, because an idle queue makes no other commit
-    // that could carry it.
+    // If the table's user-defined columns are to change, maintenance commits the new schema. An idle queue
+    // commits no records, so the change would otherwise never reach its table.
     if (const auto& row = read->ops[2].row; row && !from_.pointer.dropped) {
       const auto wanted = parse_columns_document(row->value);
       if (wanted && *wanted != from_.pointer.columns && lake::check_evolution(from_.pointer.columns, *wanted))
@@ -124,9 +125,9 @@ class Maintainer::Pass {
     if (const auto& row = read->ops[0].row) {
       policy_ = parse_table_policy(row->value).value_or(TablePolicy());
       policy_version_ = row->version;
-      // An operator's request for the table concerns the records up to its own time, which may not be in the
-      // lake yet. So maintenance starts when the request's KV row changes, and again when the lake has
-      // reached the time of that change.
+      // An operator's request to drop or merge the table's files covers the records up to the time of the
+      // request, which may not all be in S3 yet. So run maintenance when the request changes, and again once
+      // the sink has copied everything up to that time.
       const bool reached = row->updated_at <= from_.complete_through;
       if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
         owner_.context_.maintenance_wanted = true;
@@ -168,8 +169,9 @@ class Maintainer::Pass {
     known = std::move(*missing);
   }
 
-  // Returns how long after marking the table its unreferenced objects are deleted. That lists every file, so
-  // a large table waits longer than the grace period, to average about one LIST in ten seconds.
+  // Returns how long garbage collection waits between choosing a snapshot and deleting the objects that were
+  // unreferenced at that snapshot. It is at least the grace period for readers. A collection lists every
+  // file, so a large table waits longer, to average about one S3 LIST in ten seconds.
   std::int64_t sweep_delay_us() const {
     constexpr std::uint64_t kFilesPerStep = 10'000;
     constexpr std::int64_t kStepUs = 100 * kSecondUs;
@@ -178,11 +180,10 @@ class Maintainer::Pass {
                     static_cast<std::int64_t>(files / kFilesPerStep) * kStepUs);
   }
 
-  // Returns whether the deletion of unreferenced files must wait, because the table's entry in Glue may still
-  // lead readers to them. Those readers get the grace period too, from when the entry is seen to name the
-  // snapshot that was marked for garbage collection. Erasures depend on the deletion, so this wait is
-  // limited. The limit counts from the stored time of marking, so that a new owner of the queue does not
-  // renew it.
+  // Returns whether garbage collection must wait, because the AWS Glue catalog may still lead readers to the
+  // files that it would delete. The wait ends one grace period after Glue is seen to name a snapshot without
+  // those files. It also has a time limit, because erasures of client data wait for the deletion. The limit
+  // counts from a stored time, so it does not restart when another node takes over the queue.
   bool waits_for_glue() {
     if (job_.sink.glue == nullptr) return false;
     const std::uint64_t reached_k = owner_.context_.glue_k >= state_.marked_k ? state_.marked_k : 0;
@@ -193,8 +194,9 @@ class Maintainer::Pass {
     return from_.now - sweep_delay_us() - job_.sink.unit.glue.wait_us < state_.marked_at;
   }
 
-  // Collects a table's garbage. If a snapshot was marked more than the grace period ago, it deletes the
-  // objects that were unreferenced then. It then marks the current snapshot if the table has changed.
+  // Collects a table's garbage in two phases. One call records (marks) the current Iceberg snapshot, if the
+  // table has changed. A later call, once readers have had a grace period to finish, deletes the objects that
+  // were already unreferenced at that snapshot.
   Task<void> mark_and_sweep() {
     const Committed& pointer = from_.pointer;
     const bool changed = pointer.table != state_.table || pointer.inventory != state_.inventory;
@@ -202,9 +204,9 @@ class Maintainer::Pass {
 
     if (state_.marked_k != 0) {
       if (waits_for_glue() || from_.now - sweep_delay_us() < state_.marked_at) co_return;
-      // A late PUT may have put back an old version-hint.text, which names Iceberg metadata that is about to
-      // be deleted. TableWriter corrects that by writing the file a second time, but work on a deleted queue
-      // ends too soon for that, so it is written here.
+      // Write version-hint.text, which tells readers the current Iceberg metadata file, once more. A delayed
+      // PUT may have put back an old version, which names metadata that is about to be deleted. A live queue
+      // corrects that with a later second write, but work on a deleted queue ends too soon for that.
       if (owner_.context_.absent && !pointer.dropped) {
         TableStore store(job_, owner_.lease_);
         const bool hinted = co_await store.write_hint(pointer.table);
@@ -219,7 +221,9 @@ class Maintainer::Pass {
     }
 
     state_.marked_k = changed ? pointer.k : 0;
-    state_.marked_at = 0;  // 0 stands for the log time at which this state is stored
+    // The grace period starts when this state is stored: on loading, 0 is replaced by the KV row's update
+    // time.
+    state_.marked_at = 0;
     state_.table = pointer.table;
     state_.inventory = pointer.inventory;
     co_await store_state();
@@ -231,16 +235,16 @@ class Maintainer::Pass {
     const std::vector<iceberg::Snapshot>& snapshots = table_.metadata.snapshots;
     if (snapshots.size() < 2) return INT64_MAX;
     const iceberg::Snapshot& last = snapshots.back();
-    // No expiry is needed if there is just one older snapshot and the latest removed no file, since the older
-    // one then keeps no file alive. After a repair (operation "delete") it must still expire, because its
-    // damaged list of live files blocks garbage collection.
+    // A single old snapshot need not expire if the latest one removed no file, since it then keeps no extra
+    // file from being deleted. The exception is after a repair of the table (operation "delete"): the old
+    // snapshot's damaged list of files blocks garbage collection until it expires.
     if (snapshots.size() == 2 && last.removed.files == 0 && last.operation != "delete") return INT64_MAX;
     return (std::min(last.timestamp_ms, from_.complete_through / 1000) + 1) * 1000 +
            snapshot_age_us(job_.sink);
   }
 
-  // Checks whether the table of a deleted queue still needs no maintenance, as become_idle() has stored. If
-  // it does need some, clears that state and asks for a full round of maintenance.
+  // The table of a deleted queue may be recorded as needing no maintenance until some time. Checks that this
+  // still holds, and otherwise clears the record and requests maintenance.
   Task<void> check_idle() {
     const bool idle = from_.queue_missing && from_.now < state_.idle_until &&
                       state_.idle_k == from_.pointer.k && state_.idle_policy == policy_version_;
@@ -250,16 +254,16 @@ class Maintainer::Pass {
     co_await store_state();
   }
 
-  // After maintenance has found nothing to do for the table of a deleted queue, stores when the table next
-  // needs any.
+  // Records until when the table of a deleted queue needs no maintenance, so that it can be left alone until
+  // then. Called after maintenance has found nothing to do.
   Task<void> become_idle(Draft& draft) {
     if (!from_.queue_missing || !job_.sink.unit.all_queues || state_.idle_until != 0) co_return;
     const bool requested =
         repairs() || std::max(policy_.drop_before, policy_.compact_before) > from_.complete_through;
     if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
 
-    // The table's next work is the earliest of: the expiry of snapshots, the deletion of unreferenced
-    // objects, a merge and the expiry of a file.
+    // The table needs no maintenance until the first of these is due: expiring old Iceberg snapshots,
+    // deleting unreferenced objects, merging small files, or removing a file that has passed its retention.
     std::int64_t until = std::min(from_.now + kTableIdleMaxUs, snapshots_expire_at());
     if (state_.marked_k != 0)
       until = std::min(until, (state_.marked_at != 0 ? state_.marked_at : from_.now) + sweep_delay_us());
@@ -320,9 +324,9 @@ class Maintainer::Pass {
       draft.operation = Operation::summarize;
   }
 
-  // An erasure scans the inventory (the list of live files), which lacks the Iceberg table's oldest files if
-  // a manifest was lost before maintenance began. Returns true if the next round of maintenance is to rebuild
-  // the inventory first.
+  // Requests that the sink's list of live data files be rebuilt from the Iceberg table, and returns true, if
+  // an erasure of client data is due and the list may lack the oldest files, which the erasure would then
+  // miss. That happens if a commit's manifest was lost before maintenance began.
   bool schedule_rebuild(const Draft& draft) {
     const bool table_has_more = draft.inventory.first_k > 1 && table_.snapshot_id() == from_.pointer.k &&
                                 table_.metadata.windows_omitted == 0;
@@ -336,9 +340,10 @@ class Maintainer::Pass {
     return true;
   }
 
-  // Rebuilds the list of live files from the Iceberg table, so that an erasure sees every file, and returns
-  // whether the result can be used. It is discarded if files are missing from the bucket, because only an
-  // operator may give those up. The erasure then goes on, and ends as incomplete.
+  // Rebuilds the sink's list of live data files from the Iceberg table, so that an erasure of client data
+  // sees every file. Returns whether the new list can be used. It cannot if files are missing from the
+  // bucket, because only an operator may accept their loss. The erasure then uses the old list, and is
+  // reported as incomplete.
   Task<bool> rebuild_for_erasure(Draft& draft) {
     const auto rebuilt = co_await rebuild_inventory(draft, table_);
     const bool usable = succeeded(rebuilt) && draft.operation == Operation::repair && draft.removed.empty();
@@ -358,7 +363,8 @@ class Maintainer::Pass {
       if (!rebuilt) co_return;
     }
 
-    // The operation `append` means that maintenance has found nothing to commit so far.
+    // Look for other maintenance work only if no repair of the table was prepared above. Until some work is
+    // chosen, `operation` has its default value, `append`.
     if (draft.operation == Operation::append) {
       auto opened = co_await draft.open();
       if (opened) opened = co_await check_new_windows(draft, table_);
@@ -424,8 +430,9 @@ bool Maintainer::due(const Committed& pointer) {
   }
 
   if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;
-  // Maintenance may start the grace period after which unreferenced files are deleted. So it waits until
-  // version-hint.text names the committed snapshot, and no new reader can begin with an older one.
+  // Maintenance waits until version-hint.text points readers to the latest Iceberg snapshot. It may start the
+  // countdown to deleting the files of older snapshots, and no new reader may begin with one of those after
+  // that.
   if (!table_current(pointer)) return false;
   const MaintenanceSchedule& schedule = context_.schedule;
   return context_.now_us() >= schedule.pass_at_us ||
@@ -449,8 +456,8 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
 }
 
 MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t complete_through) const {
-  // If the queue was created again while the drop of its table was prepared, and has committed records, the
-  // table must keep those. So the table is not dropped; only its old files are removed.
+  // While the drop of a deleted queue's table was being prepared, the queue may have been recreated and have
+  // committed new records. The table must keep those, so only its old files are removed then.
   const bool revived = prepared_->operation == Operation::drop && pointer.k > prepared_->through_k;
   const SinkContext& sink = context_.sink;
   return MaintenanceIntent{.k = pointer.k + 1,
@@ -487,7 +494,7 @@ Task<void> Maintainer::stop() {
 
 Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls, std::string sink,
                                                               std::int64_t now_us) {
-  // The KV version of each queue's TablePolicy row, by queue name.
+  // For each queue whose table has settings from the operator, the version of the KV row that holds them.
   std::map<std::string, std::uint64_t> policies;
   std::vector<std::string> queues;
   const auto add_policy = [&](const MaintenanceState& policy, std::uint64_t version) {
@@ -504,8 +511,9 @@ Task<CallOutcome<std::vector<std::string>>> maintained_queues(BrokerCalls& calls
   if (!error) error = co_await each_maintenance_row(calls, maintenance_state_prefix(sink), add_state);
   if (error) co_return tl::unexpected(*error);
 
-  // The remaining queues have a TablePolicy row but no MaintenanceState row, so they have never been
-  // maintained. They need it only if they have committed something to the lake.
+  // The queues left in `policies` have table settings from the operator, but no stored maintenance progress,
+  // so they have never been maintained. They need maintenance only if the sink has committed something for
+  // them.
   for (const auto& policy : policies) {
     const auto pointer = co_await calls.kv_one(kv_get(committed_key(sink, policy.first)));
     if (!pointer) co_return tl::unexpected(pointer.error());

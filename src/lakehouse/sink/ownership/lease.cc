@@ -124,8 +124,9 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
   if (winner && winner->instance != names_.instance)
     co_return ClaimResult{.taken = false, .holder = winner->instance};
 
-  // The lease row is left from an earlier claim by this same node, or is corrupt and never expires.
-  // Overwriting it changes its version, so any further write under that earlier claim fails.
+  // Take the lease by overwriting its KV row, which is either left from this node's own earlier claim, or is
+  // corrupt and would never expire. The row gets a new version, so any write still made under the earlier
+  // claim fails.
   co_return co_await take_over(result.row->version);
 }
 

@@ -32,7 +32,8 @@ class QueueRun {
   Task<void> finish() { return maintainer_.stop(); }
 
  private:
-  // These methods recover the queue's sink state after its lease is acquired.
+  // Once this node has acquired the lease to copy the queue to S3, these methods load the sink's stored
+  // progress and prepare to continue from there.
   Task<std::optional<RunStop>> start();
   Task<std::optional<RunStop>> wait_for_missing_erasures();
   Task<std::optional<RunStop>> wait_for_derived_erasures();
@@ -41,7 +42,8 @@ class QueueRun {
   Task<std::optional<RunStop>> find_given_up();
   Task<std::optional<RunStop>> prepare_redo();
 
-  // These methods perform the reads, uploads and commits that the WindowEngine asks for.
+  // These methods read from the log, upload to S3 and commit. The WindowEngine, a state machine without I/O,
+  // decides which of those to do next.
   Task<std::optional<RunStop>> step();
   Task<std::optional<RunStop>> perform(Action action);
   Task<std::optional<RunStop>> perform_intent(IntentAction action);
@@ -57,7 +59,9 @@ class QueueRun {
   Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
   Task<void> fetch(FetchAction action);
 
-  // These methods record, after each batch of reads or uploads, which records the sink has skipped or lost.
+  // These methods account for records that never reach S3: those skipped because they precede the sink's
+  // starting point, and those lost because they left the log before they were copied. They run after each
+  // batch of reads or uploads.
   Task<std::optional<RunStop>> record_start();
   Task<std::optional<RunStop>> account_for_removed_records();
   Task<std::optional<RunStop>> verify_lost();
@@ -93,8 +97,8 @@ class QueueRun {
   QueueContext& context_;
   Lease& lease_;
   GluePublisher& glue_;
-  // The permit for holding data from a tenant's bucket in memory. It is held while an interrupted upload is
-  // repeated, from reading its objects back until the commit.
+  // Held while an interrupted upload is read back from a tenant's own bucket and committed. The permits limit
+  // how many of the tenant's queues keep such data in memory at once.
   RecoveryPermit recovery_;
   CommitSequence sequence_;
   std::unique_ptr<WindowEngine> engine_;
@@ -102,30 +106,33 @@ class QueueRun {
   std::optional<std::int64_t> safe_time_;
   std::int64_t safe_time_seen_us_ = 0;  // monotonic time at which the broker last reported its log time
   Maintainer maintainer_{context_, lease_};
-  // The log time in the last listing of changed partitions, even if the queue did not exist.
+  // The broker's log time when it was last asked which partitions have changed, even if the queue did not
+  // exist.
   std::int64_t last_safe_time_ = 0;
   LossCheck loss_check_{context_, lease_};
   struct {
-    std::string after;  // key of the last KV row about deleted partitions that was read
-    // Keys of the KV rows about deleted partitions that are yet to be deleted, by the time of their newest
-    // record.
+    // The broker leaves the sink KV rows (tombstones) about deleted partitions. Reading them resumes after
+    // this key.
+    std::string after;
+    // The keys of the tombstones (KV rows about deleted partitions) that the sink has yet to delete, by the
+    // time of their newest record. Each is deleted once its records are in S3 or reported as lost.
     std::multimap<std::int64_t, std::string> keys;
   } tombstones_;
   std::uint64_t skipped_stored_ = 0;
-  // Set if the sink had the same starting point in the queue before a restart or takeover, and so may already
-  // have counted the same skipped records.
+  // True if the sink resumes from the same starting point as before a restart or takeover. It then skips the
+  // same records again, so their count must not be added to the stored count.
   bool recounts_skipped_ = false;
-  // How many records Kafka's log cleaner had already compacted when the sink began the queue. They count as
-  // skipped.
+  // How many records Kafka log compaction had already processed when the sink began to copy the queue. The
+  // sink never reads them, and reports them as skipped.
   std::uint64_t compacted_ = 0;
-  // Records that `queenctl lake continue` accepted as lost, although the log still had them when this node
-  // took the queue.
+  // The offsets that the log has but S3 will never get, because an operator resumed the sink past them with
+  // `queenctl lake continue`. They are reported as lost once, and not again when they leave the log.
   OffsetRanges given_up_;
   bool baseline_due_ = false;
-  // The broker's KV rows about offsets that were removed before the sink's first read are obsolete, and some
-  // may remain.
+  // True while there may be KV rows left to delete in which the broker noted offsets that were removed before
+  // the sink's first read. They are obsolete once the sink has stored each partition's start offset.
   bool early_removals_left_ = false;
-  bool acted_ = false;  // the WindowEngine returned at least one action in the last step
+  bool acted_ = false;  // true if the last step() had work to do, such as a read, an upload or a commit
   std::optional<std::int64_t> fetch_wait_us_;  // how long to back off, if a read of the log has just failed
   // Set if this node cannot read the queue, for lack of an encryption key.
   std::optional<RunStop> cannot_read_;

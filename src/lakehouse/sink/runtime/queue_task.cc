@@ -65,8 +65,8 @@ Task<void> QueueTask::ownership_loop() {
   context_.log.info("queue_task_started", {{"instance", sink.node.instance}});
   Next next = Next::again;
   while (next == Next::again && !context_.interrupt.stopping()) {
-    // A queue that this node has given up for another to take keeps the status `released` until a node holds
-    // it again.
+    // Report the queue as `claiming` while this node tries to get its lease. If this node has just handed the
+    // queue off, it keeps reporting `released` until some node has the lease.
     if (context_.row.state != QueueState::released) context_.set_state(QueueState::claiming);
     Lease lease(sink.calls,
                 {.key = lease_key(sink.unit.sink, context_.queue),
@@ -147,8 +147,9 @@ Task<bool> QueueTask::claim_after_delay(Lease& lease) {
   co_return false;
 }
 
-// Counts this queue among those that the node holds or is claiming. A queue that does not exist counts for
-// the node's load, but not towards its share of the sink's queues.
+// Counts this queue in the two totals that spread queues evenly over the nodes: the queues that this node
+// copies or is claiming for all sinks, and those for this sink. A queue that does not exist counts only in
+// the first.
 void QueueTask::take_tickets() {
   node_ticket_ = context_.sink.shared.claims.take();
   context_.sink_ticket = context_.absent ? ClaimOrder::Ticket() : context_.sink.claims.take();
@@ -185,8 +186,8 @@ Task<void> QueueTask::wait_after_failure(const CallError& error) {
   SinkContext& sink = context_.sink;
   const std::int64_t ttl = sink.node.lease_ttl_us;
   context_.record_error("cannot_claim", format_error("lease claim", error));
-  // A queue whose lease cannot be read or claimed counts towards this node's health, because the node cannot
-  // tell whether another one copies it.
+  // Include the queue in this node's health check, which fails if the queue lags for too long. Without access
+  // to the lease, the node cannot tell whether another node is copying the queue.
   sink.board.health_begin(context_.queue, context_.now_us());
 
   failures_ = std::min(failures_ + 1, 16);
@@ -301,8 +302,9 @@ Task<QueueTask::Next> QueueTask::on_run_ended(RunStop stop) {
   SinkContext& sink = context_.sink;
   context_.set_absent(stop.state == QueueState::missing);
   context_.row.failing = stop.state == QueueState::failed;
-  // A queue whose lease this node loses again and again makes no progress, so like a failed one it counts
-  // towards this node's health until another node holds it.
+  // Remove the queue from this node's health check, unless copying it failed or the lease was lost
+  // (`fenced`). A node that keeps losing the lease makes no progress either, so in both cases the queue's lag
+  // counts until another node holds the lease.
   if (stop.state != QueueState::failed && stop.state != QueueState::fenced)
     sink.board.health_forget(context_.queue);
 

@@ -16,7 +16,8 @@ namespace queen::sink {
 // `context` and `lease` must outlive it.
 class Adoption {
  public:
-  // Prepares to add the windows after number `table_k`, the table's last, up to the commit `pointer`.
+  // Prepares to add to the Iceberg table the sink's commits that it lacks. Commits are numbered: the table
+  // has those up to `table_k`, and `pointer` describes the latest.
   Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder builder, const Committed& pointer,
            std::uint64_t table_k);
 
@@ -37,7 +38,7 @@ class Adoption {
   iceberg::SnapshotBuilder builder_;
   Committed pointer_;
   LiveFiles files_;
-  std::optional<FilePage> page_;  // data files whose list has been read, and that are not yet in the snapshot
+  std::optional<FilePage> page_;  // the next data files to add to the Iceberg snapshot, if already listed
 };
 
 }  // namespace queen::sink

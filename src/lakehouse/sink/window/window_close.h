@@ -17,19 +17,24 @@ std::int64_t saturating_add(std::int64_t a, std::int64_t b);
 enum class Forced : bool { no, yes };
 
 struct CloseInput {
-  std::int64_t t_prev = kNever;  // end time of the previous window; kNever for a first window from `earliest`
-  std::int64_t safe_time = kNever;  // the last complete listing of partitions covers all older records
+  // The end of the time range that the sink committed last, and so the start of the next. kNever if nothing
+  // is committed yet and the sink starts at the queue's oldest record.
+  std::int64_t t_prev = kNever;
+  // Every record older than this time is in a partition that the sink already knows to have new records.
+  std::int64_t safe_time = kNever;
   std::optional<std::int64_t> frontier;
-  // The timestamp before which all records have been read, counting only partitions that are still being
-  // read.
+  // The time before which the sink has read every record of the partitions that it is still reading from the
+  // log; nullopt if there are none.
   std::optional<std::int64_t> reading_from;
   Forced forced = Forced::no;
 };
 struct CloseDecision {
-  std::optional<std::int64_t> t_start, t_end;  // the window's time range; set only if it closes now
-  std::int64_t t_prev = kNever;  // start time of the open window, moved past hours or days without records
-  // The window has reached its target size, so it ends at PartitionTable::size_end() if that is before
-  // `t_end`.
+  // The time range whose records the sink is to commit now as one window; unset if it must keep collecting.
+  std::optional<std::int64_t> t_start, t_end;
+  // The start of the time range that the sink commits next, advanced past any hours or days without records.
+  std::int64_t t_prev = kNever;
+  // True if the buffered records have reached the target size of one commit. The commit may then end before
+  // `t_end`, at the time by which they reach that size.
   bool by_size = false;
 };
 

@@ -35,8 +35,8 @@ class ActiveIndex {
     std::uint64_t pid, base_offset, position;
     std::int64_t created_at;
     std::uint32_t count, length;
-    // The numbers of the partition's previous record and of an earlier one to skip to. A partition's first
-    // record points to itself.
+    // Links for searching backwards through a partition's records, as record numbers in this index: the
+    // previous record, and an earlier one as a shortcut. A partition's first record links to itself.
     std::uint32_t previous, jump;
     std::uint32_t depth;  // number of earlier records of the partition
     std::uint64_t end() const { return base_offset + count; }

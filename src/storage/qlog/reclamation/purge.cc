@@ -22,8 +22,8 @@
 namespace queen::qlog::detail {
 
 void FileReclaimer::begin_purge(EntryIndex index) {
-  // Forget what earlier scans found to be live, including a suspended scan: those records may have died
-  // since.
+  // Discard what earlier scans of the log files, finished or not, found to be still needed. Those records may
+  // have been erased since, so every file must be examined again.
   scan_.reset();
   for (auto& [key, state] : file_states_)
     state = {
@@ -59,8 +59,8 @@ std::vector<std::shared_ptr<Log>> FileReclaimer::request_seals() {
 }
 
 bool FileReclaimer::finish_purge() {
-  // The purge is not finished while an old file awaits its replacement or unlink. Such a file may be gone
-  // from its log's list of files, but its erased data is still on the disk.
+  // Removing erased data from the disk is not finished while an old log file waits to be replaced by its
+  // cleaned copy, or to be unlinked. The file still has that data, even if its log no longer lists it.
   if (copy_ && must_purge(copy_->rewrite.log, copy_->rewrite.old)) return false;
   for (const ObsoleteFile& obsolete : obsolete_)
     if (obsolete.file.first_seq <= purge_.index.value && obsolete.hidden) return false;

@@ -35,8 +35,8 @@ class Inspection {
   }
 
  private:
-  // A log file is `blank` if it was never used, or has lost all its contents. merge() reports the second kind
-  // as lost.
+  // A log file is `blank` if it was never used, or has lost all its contents. In the second case, a later
+  // stage of recovery (merge()) reports the file as lost.
   enum class FileUse : std::uint8_t { in_use, blank };
 
   std::string path_of(std::uint32_t file_id) const {
@@ -212,8 +212,8 @@ class Inspection {
                    image_.id.value, path_of(file.id), seq, position, before, before_at));
   }
 
-  // Processes one valid record of the log. Entry indexes (seqs) must not decrease, and an entry's own record
-  // or stub must come after its message records.
+  // Records what recovery needs to know about one valid log record, and checks its order: Raft entry indexes
+  // (`seq`) must not decrease, and the record of an entry itself must follow the records with its messages.
   Status process_record(FoundFile& file, const ScanResult& found, std::uint64_t position) {
     const Record& record = found.record;
     const bool padding = record.kind == RecordKind::padding;
@@ -251,8 +251,8 @@ class Inspection {
     evidence.synced_seq = std::max(evidence.synced_seq, record.synced_seq());
   }
 
-  // Reads the records that follow unreadable bytes. They cannot be kept, but may prove that the unreadable
-  // entries had been synced.
+  // Reads the valid records that follow a damaged range of the file. Recovery cannot keep them, but each says
+  // how far the log had been synced, which may prove that the damage is lost data and not a torn write.
   Status salvage_evidence(const FoundFile& file, disk::File& opened, std::uint64_t position) {
     const auto note = [this](std::uint64_t, const ScanResult& found) {
       note_evidence(found.record);
@@ -324,9 +324,10 @@ class Inspection {
     return report_seq_order(next, kFileHeaderBytes, next.first_seq, last_position_, file.highest_seq);
   }
 
-  // Returns whether the unreadable bytes from `position` on held only entries after index `seq`, which is at
-  // least the checkpoint's index. That is so if the log's last checkpointed entry is not among them, and no
-  // valid record with an index up to `seq` follows. Missing entries after the checkpoint are left to merge().
+  // Returns whether the unreadable bytes from `position` on can only have held entries with an index above
+  // `seq`. That is so if the log's last checkpointed entry is not among them, and no valid record after them
+  // has an index up to `seq`. `seq` must be at least the checkpoint's index. Entries missing between the two
+  // are detected later, when the logs are merged.
   Result<bool> only_later_records(const FoundFile& file, disk::File& opened, std::uint64_t position,
                                   std::uint64_t seq) const {
     const auto tail = context_.durable.tails.find(image_.id);
@@ -338,10 +339,10 @@ class Inspection {
     return !earlier->has_value();
   }
 
-  // Returns whether unreadable bytes at the end of a sealed file can be truncated instead of failing the
-  // boot. That is so if a crash interrupted a truncation that covers them, or if this replica may discard
-  // synced entries. In the first case the file counts as reaching the truncation point, so that the loss of
-  // an earlier entry is still reported as damage.
+  // Returns whether unreadable bytes at the end of a sealed log file may be truncated instead of failing the
+  // boot. They may if a truncation that a crash interrupted was removing them anyway, or if this replica may
+  // discard synced entries. In the first case the file is recorded as ending at that truncation, so that an
+  // entry missing before it is still reported as damage.
   Result<bool> accept_unreadable_end(FoundFile& file, const FoundFile& next, disk::File& opened,
                                      std::uint64_t position) {
     if (next.first_seq > context_.drop_from) {
@@ -458,8 +459,10 @@ class Inspection {
   const InspectContext& context_;
   LogImage image_;
   std::vector<std::uint32_t> indexes_;  // ids of the files that have an index
-  std::vector<SeqStart> starts_;        // the byte at which each entry begins in the file being scanned
-  // False if the current sealed file is scanned only for verification, not by a boot.
+  // The byte position at which each Raft entry begins in the file being scanned.
+  std::vector<SeqStart> starts_;
+  // Whether a normal boot would read the records of the current sealed file. If not, only offline
+  // verification is reading them, and damage in them is reported without being treated as a failure to boot.
   bool boot_scans_ = true;
   std::uint64_t last_seq_ = 0, last_position_ = 0;
   bool last_is_part_ = false;

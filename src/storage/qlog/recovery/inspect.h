@@ -44,8 +44,11 @@ struct EntryPart {
   std::uint32_t file_id = 0;
   std::uint32_t bytes = 0;  // total size of the record
   std::uint64_t position = 0;
-  bool whole = false;                  // this is the full entry record, and not a stub with its checksum
-  std::uint64_t copies = 0, term = 0;  // how many logs the entry was written to, and its Raft term
+  // True if this record has the full Raft entry. An entry that affects several logs may be written in full to
+  // only one, and as a stub with its checksum to the others.
+  bool whole = false;
+  // The number of logs that got a record for this Raft entry, and the entry's term.
+  std::uint64_t copies = 0, term = 0;
   std::int64_t now_us = 0;
   std::uint64_t xxh3 = 0;         // checksum of the encoded entry
   std::uint32_t entry_bytes = 0;  // size of the encoded entry
@@ -60,7 +63,7 @@ struct FoundFile {
   std::uint32_t id = 0;
   std::uint64_t first_seq = 0;
   std::uint64_t bytes = 0;        // size on disk
-  std::uint64_t highest_seq = 0;  // highest entry index in the file; 0 if the file was not scanned
+  std::uint64_t highest_seq = 0;  // highest Raft entry index in the log file; 0 if its records were not read
   bool index_missing = false;     // a sealed file whose index must be rebuilt
   bool header_damaged = false;    // if set, `first_seq` is a guess; only offline verification sets it
   // The byte at which a requested truncation of the logs ends this file, if it shortens the file.
@@ -88,18 +91,23 @@ struct LogImage {
   std::vector<IndexRecord> active_records;  // the message records of the active file, in file order
   SeqPoints active_points;
   std::vector<SeqStart> active_starts;  // where each entry after the checkpoint starts in the active file
-  std::vector<EntryPart> parts;         // entry records and stubs after the checkpoint, by ascending index
-  std::vector<MessageKey> messages;     // the message records of the entries after the checkpoint
+  // The log's record for each Raft entry after the checkpoint, by ascending index: either the full entry, or
+  // a stub if another log has that.
+  std::vector<EntryPart> parts;
+  std::vector<MessageKey> messages;  // the message records of the entries after the checkpoint
   std::uint64_t highest_seq = 0;
-  // The log reaches this entry index: no record of this or an earlier entry is missing from its end.
+  // The Raft entry index up to which this log is known to be complete: any records lost from its end belong
+  // to later entries.
   std::uint64_t complete_seq = 0;
-  // What the log shows about how far it had been written and synced. This includes the valid records that
-  // follow unreadable bytes, although they are not kept.
+  // What the log's records prove about how far it had been written and synced, which tells lost data from a
+  // torn write. Valid records after a damaged range count too, although recovery discards them.
   struct Evidence {
-    std::uint64_t last_part_seq = 0;  // the highest entry index that has an entry record or stub in the log
+    // The index of the last Raft entry that was written to this log, in full or as a stub that refers to
+    // another log.
+    std::uint64_t last_part_seq = 0;
     // The log's records prove that the entries up to this index had been synced.
     std::uint64_t synced_seq = 0;
-    bool lost_synced = false;  // bytes that had been synced are unreadable or missing
+    bool lost_synced = false;  // true if data that had been synced to this log is now unreadable or missing
     std::string unreadable;    // where the active file is unreadable, for error messages; or empty
   } evidence;
 };
@@ -144,10 +152,13 @@ struct InspectContext {
   Progress& progress;
   DamagePolicy& policy;
   std::uint64_t drop_from = kNoTruncation;  // first entry that an unfinished truncation removes
-  bool may_cut_synced = false;              // damaged entries may be truncated even if they had been synced
+  // Whether recovery may truncate damaged entries that had been synced, instead of failing. Meant for
+  // replicas that can get them back from others.
+  bool may_cut_synced = false;
 };
 
-// Returns the location and the identifying fields of a valid entry record, or of a stub that stands for one.
+// Returns where a Raft entry's record is in one log, and the fields by which recovery matches it with the
+// same entry's records in other logs. `found` must be valid.
 EntryPart part_of(const ScanResult& found, LogId log, std::uint32_t file_id, std::uint64_t position);
 
 // Returns whether the file is newer than all that the checkpoint lists for its log.

@@ -32,8 +32,8 @@ std::vector<Candidate> committed_records(const Hole& hole, BytesView bytes, Entr
   return records;
 }
 
-// Drops the received records that the local file still has intact, before or after its damaged range
-// (`hole`).
+// Of the records that another replica has sent to repair the damaged range `hole`, drops those that the local
+// file still has intact before or after that range.
 void keep_missing(const Hole& hole, std::vector<Candidate>& records) {
   const auto among = [](const std::vector<RecordKey>& keys) {
     return [&keys](const Candidate& each) { return std::ranges::count(keys, key_of(each.record)) > 0; };
@@ -44,9 +44,9 @@ void keep_missing(const Hole& hole, std::vector<Candidate>& records) {
 
 class Filling {
  public:
-  // Lays out another replica's records to replace the damaged range `hole`. `complete` says that the sender
-  // has every live record of the range. Without that, padding could hide a lost message, so the records must
-  // fill the range exactly.
+  // Builds the bytes that replace the damaged range `hole` of a log file, from another replica's records. If
+  // `complete`, that replica has every record of the range that is still needed, so gaps may be padded.
+  // Otherwise a gap could be a lost message, and the records must fill the range exactly.
   Filling(const Hole& hole, bool complete)
       : hole_(hole), may_pad_(complete && hole.may_pad), seq_(hole.seq_before) {}
 
@@ -55,8 +55,9 @@ class Filling {
   bool add(const Candidate& candidate) {
     const Record& record = candidate.record;
     if (hole_.indexed) {
-      // A message record goes to the byte position that the file's index has for it. An entry record or stub,
-      // which is not indexed, must fit before the next indexed record.
+      // Find where the received record belongs in the damaged file. A record with messages must go to the
+      // byte position that the file's index has for it. Other records are not indexed, and must fit before
+      // the next indexed one.
       const auto next = std::ranges::lower_bound(*hole_.indexed, position(), {}, &IndexRecord::position);
       const auto slot = std::find_if(next, hole_.indexed->end(), [&](const IndexRecord& at) {
         return record.is_part() || (at.pid == record.pid && at.base_offset == record.base_offset);
@@ -64,8 +65,8 @@ class Filling {
       const bool has_slot = slot != hole_.indexed->end();
       const std::uint64_t limit = has_slot ? slot->position : hole_.end.value_or(UINT64_MAX);
 
-      // Skip a received record, without failing the repair, if the local file's index leaves no place for it:
-      // this replica had already reclaimed that record.
+      // If the file's index leaves no place for the received record, this replica had already removed it as
+      // no longer needed. Skip it, without failing the repair.
       const bool has_place = record.is_part() ? position() + candidate.bytes.size() <= limit : has_slot;
       if (!has_place) return true;
       if (!record.is_part()) {
@@ -80,9 +81,9 @@ class Filling {
     return true;
   }
 
-  // Pads the rest of the damaged range, and returns whether the replacement bytes are valid. If the range has
-  // no known end, they must end with the record of entry `last_seq` or with padding that has its index, so
-  // that recovery sees the log reach that entry.
+  // Pads the replacement bytes to the end of the damaged range, and returns whether they can be used. If that
+  // end is unknown, they must end with the last entry that the range held (`last_seq`), or with padding that
+  // carries its index, so that recovery does not consider the entry lost.
   bool finish(bool intact) {
     if (hole_.end) return pad_to(*hole_.end, seq_);
     if (ends_with_part_ && seq_ == hole_.last_seq) return intact;
@@ -105,7 +106,9 @@ class Filling {
   const Hole& hole_;
   const bool may_pad_;
   Bytes bytes_;
-  std::uint64_t seq_;  // entry index of the last record added, or of the one before the damage
+  // The Raft entry index of the last replacement record; at first, that of the record before the damaged
+  // range.
+  std::uint64_t seq_;
   bool ends_with_part_ = false;
 };
 

@@ -110,7 +110,8 @@ BOOST_DESCRIBE_ENUM(OnExhausted, advance, hold)
 // The options of a queue. The default values are those of a queue that a push or timer creates implicitly.
 struct QueueRow {
   static constexpr std::string_view kRowName = "queue config";
-  // The number of leading fields that are always encoded when a command's result carries this row.
+  // When these options are sent to another node, this many leading fields are always encoded. Fields added
+  // later are omitted from the end while they have their defaults, so that older builds can decode the rest.
   static constexpr std::size_t kOriginalFields = 25;
   static constexpr std::int32_t kPermille = 1000;
 
@@ -230,8 +231,9 @@ struct GroupRow {
   bool conflation = false;
   bool seeded = false;
   std::int64_t registered_at = 0;
-  std::uint64_t reg_index = 0;        // index of the log entry that first registered the group
-  std::uint32_t reg_effect = 0;       // position of the group's registration among that log entry's changes
+  std::uint64_t reg_index = 0;  // index of the log entry that first registered the group
+  // The position of the group's registration among the changes of the log entry `reg_index`.
+  std::uint32_t reg_effect = 0;
   GroupKind kind = GroupKind::queen;  // which protocol registered the group; added in row version 2
 
   bool operator==(const GroupRow&) const = default;
@@ -287,8 +289,8 @@ struct ReleasedLease {
 };
 BOOST_DESCRIBE_STRUCT(ReleasedLease, (), (worker, first, last))
 
-// The unsettled messages whose lease has expired. The lease of the message at `first` has expired `count`
-// times, and those of the others at least once.
+// Tracks the unacknowledged messages whose lease ran out before the consumer responded. That has happened
+// `count` times to the message at offset `first`, and at least once to the others.
 struct LeaseExpiries {
   std::int64_t first = 0, last = 0;  // offsets of the first and last message whose lease has expired
   std::uint32_t count = 0;
@@ -386,8 +388,8 @@ struct AppendRow {
   std::int64_t created_at = 0;
   std::vector<Hash128> hashes;  // hashes of the messages' deduplication ids, in offset order
   std::optional<std::uint32_t> retained_bytes;
-  // For a Kafka batch that is stored whole, the id from which its messages' ids derive (see AppendIds);
-  // `hashes` is then empty. Added in row version 3.
+  // A Kafka batch that is stored whole has no `hashes`. The ids of its messages are instead computed from
+  // this value (see AppendIds). Added in row version 3.
   Bytes batch_ids = {};
 
   bool operator==(const AppendRow&) const = default;
@@ -625,7 +627,8 @@ struct GarbageRow {
   GarbageScope scope = GarbageScope::queue;
   std::string name;  // name of the deleted consumer group; empty if a queue or tenant was deleted
   std::optional<Uuid> queue_uuid;  // identifies the deleted queue, if a queue was deleted
-  // The stage at which the stepwise removal of a deleted partition's rows resumes.
+  // A deleted partition's cursors, appends and other data are removed in several steps. This encodes where
+  // the next step continues.
   std::optional<Bytes> resume;
 
   bool operator==(const GarbageRow&) const = default;

@@ -245,16 +245,18 @@ struct TypedState {
   std::vector<PidSchedule> discarded;
 
   Generation generation = Generation::odd;
-  TypedChanges changes;      // keys changed since the last checkpoint began
-  TypedChanges uncollected;  // changed keys whose rows the checkpoint in progress has yet to copy
-  Delta* delta = nullptr;    // receives the changed rows for the checkpoint in progress; otherwise null
+  TypedChanges changes;  // keys changed since the last checkpoint began
+  // The keys whose changed values belong to the checkpoint being written, but have not been copied into it
+  // yet.
+  TypedChanges uncollected;
+  Delta* delta = nullptr;  // receives the changed rows for the checkpoint in progress; otherwise null
   RowEncoder encoder;
 
   // Returns an existing partition for a write. If it has changes that the checkpoint in progress has yet to
   // copy, they are copied first.
   PartitionSlot& change(Pid pid);
-  // Copies the partition's rows that changed before the checkpoint in progress began, if any, into that
-  // checkpoint (`delta`). Returns the number of rows.
+  // Copies into the checkpoint being written (`delta`) those of the partition's rows that had changed before
+  // that checkpoint began and are not in it yet. Returns how many rows it copied.
   std::size_t collect(Pid pid, PartitionSlot& slot);
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
   // Wakes the group's waiting pops if it now has fewer leases than `leases_before` and its concurrency is

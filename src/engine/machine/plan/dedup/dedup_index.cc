@@ -141,8 +141,8 @@ std::optional<std::uint64_t> DedupIndex::probe(const IdQuery& query, std::size_t
        at = at + 1 == shard.slots.size() ? 0 : at + 1) {
     if (shard.slots[at].fingerprint != fingerprint) continue;
     if (++repeats == repeats_max_) return search_rows(query, hash);
-    // A slot of the index has only the low 32 bits of an offset, and a partition with Kafka record batches
-    // can have more than 2^32 offsets in memory. So every offset with those low bits is tried.
+    // The hash table stores only the low 32 bits of a message's offset, but a partition can span more than
+    // 2^32 offsets. So check every offset in range that has those low bits, newest first.
     for (std::int64_t offset = last - (static_cast<std::uint32_t>(last) - shard.slots[at].offset);
          offset >= low; offset -= 1LL << 32)
       if (offset < earliest.value_or(INT64_MAX) && holds(query, offset, hash, low)) earliest = offset;

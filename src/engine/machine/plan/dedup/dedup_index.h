@@ -46,9 +46,9 @@ class DedupIndex {
   // Adds the transaction ids of an append to the index. It must be called for every planned append; otherwise
   // find() misses duplicates. It ignores Kafka record batches, which are not deduplicated.
   void appended(Pid pid, std::uint64_t base_offset, BytesView hashes);
-  // Reports that the transaction ids of this many messages have left memory, so their slots in the index are
-  // stale. Once a third of all slots are stale, the index is cleared. The messages of Kafka record batches
-  // have no slots; counting them only clears the index sooner.
+  // Counts this many of the hash table's entries as stale, because their transaction ids have left memory.
+  // Once a third of all entries are stale, the table is cleared and refills on demand. The count may include
+  // messages of Kafka batches, which have no entries; the table is then only cleared sooner.
   void removed(Pid pid, std::int64_t messages);
   void clear() { *this = DedupIndex(repeats_max_); }
 

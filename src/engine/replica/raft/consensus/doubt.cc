@@ -56,9 +56,10 @@ std::vector<RaftMessage> Tally::add(const Vote& vote, const Membership& membersh
   return grants;
 }
 
-// Returns true if the candidate has won. Either a majority has voted for it and has lost no entry that it
-// might lack (Ballot::sure), or every voter has responded. The latter is not enough if a majority is known to
-// have lost entries, because those nodes may have had the only copies of a committed entry.
+// Returns whether the candidate has won the election, given that voters may have lost log entries. It has if
+// a majority of the voters have voted for it and cannot have lost an entry that it lacks. It also has if
+// every voter has responded, unless a majority is known to have lost entries: they may have had the only
+// copies of a committed one.
 bool Tally::decided(const Membership& membership) const {
   std::size_t responses = 0, sure = 0, lost = 0;
   for (const Member& member : membership.members) {

@@ -39,8 +39,8 @@ class TailRepair {
     const PeerTracker& peers;
     Executor& loader;  // may block on the disk; stopped before this object is destroyed
     TailReader reader;
-    // The saved copy of what recovery truncated from the log at this start, unless the node may also lack
-    // entries from an earlier loss.
+    // Identifies the saved copy of the bytes that recovery truncated from the log when this process started.
+    // Not set if the node may also lack entries from an earlier loss.
     std::optional<qlog::KeptCut> cut;
   };
   explicit TailRepair(Parts parts);
@@ -49,18 +49,19 @@ class TailRepair {
   // Consensus::flush().
   void tick(const Doubt& doubt);
   void on_response(NodeId from, const TailResponse& response);
-  // Call it before every write to the log, with the last entry of the write. A write may move records in the
-  // files, so this node stops sending records to other members' repairs. The exception is a write of restored
-  // entries, which only appends and on a full volume may take long.
+  // Call it before every write to the log, with the write's last entry. A write may move records in the
+  // files, so this node stops serving them to members that are repairing their logs. It goes on serving them
+  // if its own repair makes the write, which only appends and may take long on a full volume.
   void on_write(EntryId last) {
     if (last != restored_) version_ = 0;
   }
-  // Call it when another member asks for records to restore the end of its log. Returns the version for the
-  // TailResponse, or 0 if this node must not respond because it has a leader or is writing entries.
-  // Thread-safe.
+  // Call it when another member asks for records to repair the end of its log. Returns a number for the
+  // response that changes when this node's records may have moved, or 0 if this node must not respond because
+  // it has a leader or is writing entries. Thread-safe.
   std::uint64_t on_asked();
 
-  // Returns the first entry that this node had synced and that no voter could restore, or 0.
+  // Returns the index of the first log entry that this node had synced, then lost to damage, and could not
+  // get back from any voter; 0 if there is none.
   EntryIndex lost() const { return lost_; }
   // Returns true while entries that the repair has appended to the log are not yet durable.
   bool writing() const;
@@ -80,8 +81,8 @@ class TailRepair {
     std::uint64_t first_seq = 0;
     std::map<NodeId, Download> downloads = {};
     bool unused_records = false;
-    // After this time, the repair uses the records that it has, without waiting for the members that have not
-    // responded.
+    // After this time, the repair of the damaged log goes on with the records that it has received, without
+    // waiting for the members that have not responded.
     std::int64_t patient_until_us = 0;
   };
   bool is_enabled() const;
@@ -101,8 +102,8 @@ class TailRepair {
   bool reading_ = false, reported_ = false;
   EntryIndex lost_;
   EntryId restored_;  // the last entry that the repair has appended to the log
-  // The counter from which request ids and response versions are drawn. It starts at random, so that the
-  // values differ after a restart.
+  // The counter that numbers this node's requests for log records, and the versions of the records that it
+  // serves to others. It starts at random, so that numbers from before a restart are not reused.
   std::uint64_t last_id_;
   std::atomic<std::uint64_t> version_{0};
   std::atomic<bool> asked_{false};
