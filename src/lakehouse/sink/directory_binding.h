@@ -13,10 +13,10 @@ class StateReads;
 
 namespace queen::sink {
 
-// Checks that the local directory in the settings `unit`, which the caller has claimed, is the lake that this
-// sink has been writing. Records the directory if it is the first or has moved. `state` and `port` belong to
-// the recovered broker of `tenant`. Blocks; call it before the sink starts. Errors: conflict (another lake);
-// unavailable; those of the disk.
+// Checks that the local directory which `unit` configures in place of a bucket holds the lake that this sink
+// has been writing, and remembers the directory if it is the first or has moved. The caller must have claimed
+// the directory. `state` and `port` belong to the recovered broker of `tenant`. Blocks; call it before the
+// sink starts. Errors: conflict (another lake); unavailable; those of the disk.
 Status bind_directory(const UnitSettings& unit, std::string_view tenant, const query::StateReads& state,
                       BrokerPort& port, disk::Disk& disk, Random& random);
 

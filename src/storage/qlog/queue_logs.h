@@ -53,7 +53,8 @@ struct Layout {
 // Describes the entries at the end of the logs that recovery is about to truncate.
 struct TailCut {
   EntryIndex first;  // the first entry to remove
-  // The logs prove that the entries up to this index had been synced; may be below `first`.
+  // The highest entry index that the logs' contents prove to have been synced. If it is below `first`, none
+  // of the entries to remove is known to have been synced.
   EntryIndex synced;
 };
 
@@ -85,9 +86,10 @@ struct Options {
   // Lets recovery remove damaged entries above the checkpoint even if they had been synced, instead of
   // failing. Set it only if other replicas have those entries.
   bool may_cut_synced = false;
-  // The Raft term of the last entry in the checkpoint. Set it if the cluster may rebuild entries from the
-  // copies in `cut_directory` (qlog/repair/tail.h). Each copy then records the index and term of the last
-  // entry kept, and recovery fails instead of truncating records that it cannot copy.
+  // The Raft term of the last entry in the checkpoint. Set it if the cluster may need to rebuild entries from
+  // the bytes that recovery truncates and saves in `cut_directory` (qlog/repair/tail.h). Recovery then saves
+  // with them the index and term of the last entry that it keeps, and fails rather than truncate records that
+  // it cannot save.
   std::optional<std::uint64_t> checkpoint_term = std::nullopt;
   // If false, only the newest kCutsKept copies of the bytes that recoveries have truncated are kept.
   bool keeps_all_cuts = false;
@@ -254,8 +256,8 @@ struct LogStats {
 // A log whose file list changed since the last checkpoint.
 struct LogFiles {
   LogId log;
-  // The ids of the log's files, ascending, without those waiting to be unlinked. Nullopt means that the log
-  // must be deleted from the checkpoint.
+  // The ids of the log's files, ascending, without those waiting to be unlinked. Nullopt means that the
+  // checkpoint must no longer list this log.
   std::optional<std::vector<std::uint32_t>> ids;
 };
 

@@ -32,7 +32,7 @@ class MemoryAccounts {
  private:
   struct Account {
     std::int64_t bytes = 0;
-    std::size_t partitions = 0;  // entries of partitions_ that point to this account
+    std::size_t partitions = 0;  // how many partitions have their memory charged to this account
   };
   using Accounts = std::unordered_map<std::string, Account, TableHash, std::equal_to<>>;
   struct Partition {

@@ -62,8 +62,10 @@ struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
   // For each table, the changed keys whose rows the checkpoint in progress has yet to copy.
   std::array<detail::KeyList, kKeyspaceCount> changed;
-  Delta delta;                 // the changed rows that the checkpoint in progress has copied so far
-  bool delta_repeats = false;  // `delta` begins with the rows of a checkpoint that failed to be written
+  Delta delta;  // the changed rows that the checkpoint in progress has copied so far
+  // Set if `delta` begins with the rows of a checkpoint that could not be written, so that it may have both
+  // an old and a new version of a row.
+  bool delta_repeats = false;
   std::optional<Delta> failed;
   std::uint64_t write_sum = 0;
   std::atomic<bool> delta_pending{false};

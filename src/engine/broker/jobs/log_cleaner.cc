@@ -34,20 +34,21 @@ bool needs_expiry(const CleaningJob& job, const store::BaseRow& base) {
                  blocks.first_bytes);
 }
 
-// Returns whether the records that earlier compactions kept (`base`) include tombstones whose lifetime has
-// ended, and were last compacted at least half a lifetime ago. Each compaction starts the lifetime of some
-// tombstones, so without the second condition every compaction would cause another one, for ever.
+// Returns whether the records that earlier compactions kept (`base`) must be compacted again to drop expired
+// tombstones. That is done at most once per half of a tombstone's lifetime. Each compaction starts the
+// lifetime of some tombstones, so without this limit each would cause another, for ever.
 bool has_expired_tombstones(const CleaningJob& job, const store::BaseRow& base) {
   return job.policy.compacts && base.blocks.tombstones_at != 0 &&
          base.blocks.tombstones_at + job.policy.tombstone_us <= job.now_us &&
          base.cleaned_at + job.policy.tombstone_us / 2 <= job.now_us;
 }
 
-// Checks that the next block of compacted records fits on the disks. Compaction continues above the disk
-// limit, because it may be what frees space, but must give up before a volume is full.
+// Checks that the next block of compacted records fits on the disks. Compaction continues above the limit on
+// disk usage, because it may be what frees space, but must give up before a volume is full.
 //
-// The leader does not know the other nodes' free space, only when they reached the limit; the logs then had
-// `full_at_bytes`. With a limit of 85%, 15% of each volume was free, so the logs can safely grow by 15%.
+// The leader does not know the other nodes' free space, so it estimates it from `full_at_bytes`, the size of
+// the logs when those nodes reached the limit. With a limit of 85%, 15% of each volume was free then, so the
+// logs can safely grow by 15%.
 Status check_room_for_block(const ReplicaContext& context, std::optional<std::uint64_t> full_at_bytes,
                             std::uint64_t block_bytes) {
   constexpr std::uint64_t kReserveDivisor = 50, kReserveBytesMax = 1ULL << 30;
@@ -191,8 +192,9 @@ bool LogCleaner::is_due(const CleaningJob& job) const {
   const std::int64_t mapped = job.mapped_end - partition.log_start;
   if (mapped == 0 || job.mapped_end <= base.cleaned_end || blocks.records + mapped < 2) return false;
 
-  // max.compaction.lag.ms is a deadline for the end of a compaction. It therefore starts early enough to
-  // finish by then, allowing for the wait until the cleaner next looks at the partition.
+  // Kafka's max.compaction.lag.ms is the age by which a record must have been compacted. Start `ahead_us`
+  // before the oldest record reaches it, to allow for the compaction itself and for the interval between
+  // checks.
   const machine::CleaningPolicy& policy = job.policy;
   const std::int64_t age_us = job.now_us - partition.oldest_live_at.value_or(job.now_us);
   const std::int64_t ahead_us =
@@ -225,8 +227,8 @@ Result<std::optional<CleaningJob>> LogCleaner::prepare(Pid pid) const {
   }
 
   // Check that there is disk space for a second copy of the compacted records: the old copy stays until the
-  // new one is complete, and a full volume would fail the writes of clients too. After an unfinished
-  // compaction a new one starts regardless, because nothing else frees the space of the unfinished one.
+  // new one is complete, and a full volume would fail the writes of clients too. Skip the check if an earlier
+  // compaction was left unfinished, because only starting a new one frees the space that it took.
   const std::int64_t raw_bytes = job->base && job->base->pass.pid.value == 0 ? job->base->blocks.bytes : 0;
   const std::uint64_t bytes = std::min(static_cast<std::uint64_t>(raw_bytes), context_.logs.bytes_on_disk());
   if (const auto volume = context_.disk.volume(context_.settings.directory);
@@ -290,8 +292,9 @@ Task<bool> LogCleaner::advance(Job& job, Term& term, CleaningPass& pass) {
       term.failed_until[pass.job().pid] = context_.clock.mono_us() + context_.settings.cleaner.interval_us;
   }
 
-  // The compaction cannot go on, so discard the blocks that it has written. If the discard has no effect, the
-  // records were deleted during the compaction. That explains the failure, which is therefore not reported.
+  // The compaction cannot go on, so discard the blocks that it has written. Report its error only if the
+  // discard takes effect. Otherwise something else has deleted records of the partition meanwhile, and the
+  // error is an expected result of that.
   const auto discarded = co_await send(job, pass.command(CleanerStep::discard));
   if (!command && discarded && discarded->done) fail(job, term, pass.job().pid, command.error());
   co_return false;

@@ -62,7 +62,8 @@ struct AckMark {
   std::uint32_t queue_index = 0;
   bool completes = false;
 };
-// The data needed to count an ack or a transaction once its outcome is known.
+// What the metrics must remember about an ack or a transaction, to update their counters once its outcome is
+// known.
 struct AckContext {
   OpCounters* node = nullptr;
   bool transaction = false;
@@ -159,8 +160,8 @@ std::optional<Op> removal_cause(const store::View& view, Pid pid, const store::P
   const auto& row = view.queue(partition.queue)->row;
   if (!row) return Op::removed_by_age;
 
-  // Ignore that retention may wait for an S3 sink to copy the messages, because that only delays a removal
-  // and does not change the rule that causes it.
+  // Compute the time before which each retention rule removes messages. Retention may also wait for an S3
+  // sink to copy them, but that is ignored here: it delays a removal without changing which rule causes it.
   const machine::Cutoffs cutoffs = machine::cutoffs_without_hold(*row, now_us, 0);
   const std::int64_t timestamp = partition.oldest_live_at.value_or(0);
   if (timestamp >= cutoffs.furthest()) return std::nullopt;

@@ -3,8 +3,8 @@
 namespace queen::broker {
 
 bool grows_memory(const machine::Command& command) {
-  // Firing a timer or replaying a dead letter does not count as growth: it adds a message, but frees the rows
-  // of the timer or dead letter.
+  // Firing a timer or replaying a dead letter does not count as growing the memory: it adds a message, but
+  // removes the timer or dead letter from the store.
   if (std::holds_alternative<machine::TimerFireCommand>(command.body) ||
       std::holds_alternative<machine::DeadLetterReplayCommand>(command.body))
     return false;

@@ -290,8 +290,8 @@ void Sequencer::run_planner() {
   bool lost = false;
   {
     MutexLock lock(mutex_);
-    // After the log has failed to write the entries from `lost_from_` on, no new commands are taken. Once all
-    // earlier entries are applied, `lost` is set and the unwritten entries are discarded.
+    // If the log has failed to write the entries from index `lost_from_` on, planning pauses. Once all
+    // earlier entries are applied, `lost` becomes true and this call discards the unwritten entries.
     lost = lost_from_ && applied_.load() + 1 >= lost_from_->value;
     if (cause_.empty() && !lost_from_ && !applier_.stalled() && epoch_) take_batch();
     epoch = epoch_.value_or(epoch);
@@ -460,7 +460,7 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
     return;
   }
 
-  // The replicator has refused the entry.
+  // The replicator has refused the proposed entry, so take back its commands to retry or fail them.
   std::vector<Waiter> rejected;
   {
     MutexLock lock(mutex_);
@@ -474,8 +474,8 @@ void Sequencer::propose(machine::Entry entry, std::vector<Waiter> waiters, const
   if (proposed.error().code == Errc::full) return retry_or_fail(std::move(rejected));
   if (cluster() == nullptr) return fail(std::move(rejected), {ErrorCode::retry, proposed.error().what});
   {
-    // The planner's state now includes an entry that the log lacks, so nothing more may be planned until this
-    // node next becomes the leader.
+    // The planner has assumed the effects of an entry that the log refused, so its state is wrong. Clearing
+    // `epoch_` stops all planning until this node next becomes the leader.
     const MutexLock lock(mutex_);
     epoch_.reset();
   }
@@ -526,9 +526,10 @@ void Sequencer::schedule_indexing() {
   threads_.apply->post_after(kIndexingPauseUs, [this] { continue_indexing(); });
 }
 
-// Takes one step of building the store's indexes of ready partitions and its backlog counters. When a counter
-// is finished, the planner may still have an unfinished copy among its unapplied changes, which steady writes
-// would keep alive forever. `draining_` therefore pauses planning until all proposed entries are applied.
+// Takes one step of building the store's indexes of ready partitions and its backlog counters. The planner
+// may hold a copy of a counter from before it was finished, and drops it only once all entries that changed
+// it are applied. Under steady writes that would never happen, so finishing a counter sets `draining_`, which
+// pauses planning until then.
 void Sequencer::continue_indexing() {
   if (!stopped_cause().empty()) return;
   bool counted = false;

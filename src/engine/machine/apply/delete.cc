@@ -12,9 +12,9 @@ using store::AnyTable, store::Owner;
 
 constexpr std::size_t kAll = AnyTable::kAll;
 
-// Erases up to `limit` of the partition's rows from the ordered tables that the predicate `in` selects, and
-// returns their number. The partition's row in the table `garbage` stays, because it records the progress of
-// the deletion.
+// Erases up to `limit` of the partition's rows from those key-ordered tables of the store for which `in`
+// returns true, and returns their number. The row in the table `garbage` stays, because it records how far
+// the partition's deletion has got.
 std::size_t erase_rows_of(View& view, Pid pid, std::size_t limit, bool (*in)(const AnyTable&)) {
   std::size_t erased = 0;
   for (const AnyTable& table : store::kTables)
@@ -79,7 +79,8 @@ void make_garbage(View& view, Pid pid, const Uuid& queue_uuid, std::int64_t dele
 // GarbageRow::resume.
 enum class Stage : std::uint8_t { cursors, tables_by_pid, appends, other_tables, last };
 
-// Removes a limited number (`left`) of the rows that deleted partitions have left behind.
+// One step of removing the rows that deleted partitions have left in the store. It removes at most `left`
+// rows.
 class Chunk {
  public:
   Chunk(View& view, std::size_t left) : view_(view), left_(left) {}

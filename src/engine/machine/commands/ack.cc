@@ -79,10 +79,10 @@ void request_read(const AckContext& context, const std::optional<ColdRead>& read
     context.out.cold_reads.push_back(*read);
 }
 
-// Asks the broker to read from disk the id hashes of leased messages that are no longer in memory. Those of
-// already acked messages only serve to recognise a repeated ack, so they are left to cold_look_back(), which
-// reads them on demand. It does not look below txns_start (the oldest remembered id), so those below are
-// requested here.
+// Asks the broker to read from disk the transaction id hashes of leased messages, if they are no longer in
+// memory. Messages that are already acked are left out, because cold_look_back() reads their hashes if an ack
+// is repeated. It does not search below txns_start, the first offset whose id is remembered, so acked
+// messages below that offset are included.
 void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   if (has_own_hashes(cursor) || cursor.on_redriven()) return;
@@ -93,8 +93,9 @@ void request_leased_hashes(const AckContext& context, const AckTarget& target) {
   request_read(context, target.read_evicted(std::max(delivered.first, cursor.committed + 1), delivered.last));
 }
 
-// Asks the broker to read copies of the leased messages that may become dead letters and lie below
-// txns_start. The log may drop records below that offset, so a new dead letter cannot refer to them.
+// Asks the broker to read the payloads of leased messages that this ack may turn into dead letters, if they
+// lie below the offset txns_start. The log may drop those records, so their dead letters must hold a copy
+// instead of a reference.
 void request_copies(const AckContext& context, const AckTarget& target) {
   const store::CursorRow& cursor = target.cursor;
   const LeasedRange delivered = delivered_range(cursor);
@@ -106,9 +107,9 @@ void request_copies(const AckContext& context, const AckTarget& target) {
     return !item.payload && makes_dead_letter(target, item);
   };
   if (std::ranges::none_of(target.items, lacks_copy)) return;
-  // Request no copy of a redriven message (a dead letter returned to its group): its row already keeps the
-  // log record alive or holds a copy. The exception is a message that is only in the lake and was redriven by
-  // release 0.1, which stored no copy.
+  // A redriven message (a dead letter returned to its group) needs no payload read from disk, because the
+  // store already keeps its log record alive or holds a copy. The exception is one that is only in the lake
+  // and was redriven by release 0.1, which stored no copy.
   if (cursor.on_redriven() &&
       (!target.only_in_lake(from) ||
        has_redriven_copy(context.cycle.view, target.pid, target.group.name.view(), from)))
@@ -228,9 +229,9 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
                 .row = settlement.cursor,
                 .failed_delta = settlement.failed,
                 .queue_id = target.queue.hash};
-  // A message that the cursor passes and that no ack item names counts as completed, so its earlier dead
-  // letters are deleted. But if the message of a nack was not found (it may have just expired from the lake),
-  // any of the unnamed messages could be the failed one, so their dead letters stay.
+  // Whether the messages that the cursor moves past without an ack item of their own count as completed,
+  // which deletes their earlier dead letters. They do not if the message of a nack was not found (it may have
+  // just expired from the lake), because any of them could then be the failed one.
   bool completes_others = true;
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
@@ -271,8 +272,8 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
     if (!out.success) out.error = kUnresolvable;
   }
 
-  // An item whose message was not found may repeat the ack of a message whose id is no longer in memory. The
-  // outcome lists such items, and the broker searches the log for them.
+  // An ack item whose message was not found may repeat an earlier ack of a message whose transaction id is no
+  // longer in memory. List such items in the outcome, so that the broker searches the log for their ids.
   const auto range = unresolved.empty() ? std::nullopt : cold_look_back(target);
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
@@ -281,16 +282,17 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
   if (!look_back.items.empty()) context.out.look_back.push_back(std::move(look_back));
 }
 
-// Handles a retry of the ack that completed the batch and released the lease: its items succeed again.
-// Returns false if the ack is not such a retry, or retries are not accepted.
+// Handles a client's retry of an ack that had completed its batch and released the lease, by reporting
+// success for its items again. Returns false if the ack is no such retry, or `context.retries` forbids them.
 bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto& released = target.cursor.released;
   if (context.retries == AckRetries::rejected || !released || released->worker != target.lease) return false;
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     AckItemOutcome& out = context.out.items[target.items[i]];
-    // If the released batch begins below the oldest remembered transaction id, as redriven messages can, an
-    // item's id might not be found. The item then succeeds on its matching lease id alone.
+    // An item of a retried ack succeeds if its transaction id is in the batch that the first ack released. If
+    // that batch begins before the oldest id that is still remembered, as returned dead letters can, the id
+    // might not be found, so the matching lease id suffices.
     out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
   }

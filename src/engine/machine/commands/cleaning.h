@@ -9,23 +9,26 @@ namespace queen::machine {
 // The records that a compaction pass has moved from the log into the partition's base (its compacted
 // records), and the policy under which it did so.
 struct CleanedRange {
-  std::int64_t end = 0;  // the first offset that stays in the log, which becomes the partition's log_start
-  // Compaction has removed every record that a later record below this offset supersedes by having the same
-  // key. It is at least `end`.
+  // The first offset that compaction leaves in the log. It becomes the partition's log_start.
+  std::int64_t end = 0;
+  // Compaction has looked for newer values of keys up to this offset, exclusive: it has removed every record
+  // whose key recurs in a later record below it. It is at least `end`.
   std::int64_t mapped_end = 0;
-  std::int64_t moved_at = 0;        // the timestamp of the record before `end`; 0 if log_start stays
+  // The timestamp of the last record that compaction has moved out of the log; 0 if it has moved none.
+  std::int64_t moved_at = 0;
   std::int64_t oldest_live_at = 0;  // the timestamp of the record at `end`
-  std::uint64_t bytes = 0;          // uncompressed size of the appends whose last record was moved
-  std::int64_t start = 0;           // retention and erasure have removed the records below this offset
+  // Uncompressed size of the appended batches whose last record compaction has moved out of the log.
+  std::uint64_t bytes = 0;
+  std::int64_t start = 0;  // retention and erasure have removed the records below this offset
   CleaningPolicy policy = {};
   std::int64_t cut_bytes = 0;  // size of the append that the new log_start falls inside, if any
 };
 BOOST_DESCRIBE_STRUCT(CleanedRange, (),
                       (end, mapped_end, moved_at, oldest_live_at, bytes, start, policy, cut_bytes))
 
-// One step of a compaction pass over a partition. It does nothing unless the partition's log_start and its
-// row of compacted records still equal `log_start` and `base`. So a pass ends when anything else removes
-// records, and a step that is repeated has no effect.
+// One step of the compaction of a partition. `log_start` and `base` are the partition's first offset in the
+// log and the description of its compacted records, as the sender saw them. The step does nothing if either
+// has changed. So a compaction ends if anything else removes records, and a repeated step has no effect.
 struct CleanCommand {
   static constexpr std::size_t kCommandId = 43;
   using Outcome = struct CleanOutcome;
@@ -38,9 +41,9 @@ struct CleanCommand {
   Step step = Step::begin;
   std::int64_t log_start = 0;
   std::optional<store::BaseRow> base = {};
-  // For the steps `write` and `finish`: `block` is the next block of compacted records, encoded as the
-  // payload of a log record, and may be empty. `pass` describes all blocks of this compaction pass, including
-  // that one.
+  // For the steps `write` and `finish`: `block` holds the next records that survive compaction, encoded as
+  // the payload of a log record, and may be empty. `pass` describes all blocks that this compaction has
+  // written, including `block`.
   SharedBytes block = {};
   bool compressed = false;
   store::BlockChain pass = {};
@@ -48,7 +51,9 @@ struct CleanCommand {
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes + block.size(); }
-  bool grows() const { return false; }  // compaction may be the only way to free a full disk
+  // Returns false so that the command is accepted on a full disk, which compaction may be the only way to
+  // free.
+  bool grows() const { return false; }
 };
 BOOST_DESCRIBE_ENUM(CleanCommand::Step, begin, write, finish, discard)
 BOOST_DESCRIBE_STRUCT(CleanCommand, (), (pid, step, log_start, base, block, compressed, pass, range))

@@ -56,13 +56,13 @@ class CommandRules {
 // how far in a constant `kChargedUpTo` or a member `charged_up_to()`.
 template <class T>
 concept CommandBody = requires(const T& body, CommandRules& rules) {
-  // The numbers under which the command and its outcome are encoded. Both count from 0 without gaps, and
-  // never change.
+  // The numbers that identify the command's type and its outcome's type when they are encoded. Each series
+  // counts from 0 without gaps, and a number never changes.
   T::kCommandId;
   T::Outcome::kOutcomeId;
-  // Checks, in a command from another node, what the planner, apply and the log take for granted: sizes that
-  // must agree, indexes, and numbers that they calculate with. Names need no check, because the planner rolls
-  // back a command with an empty or oversized one.
+  // Validates a command that came from another node, so that planning, applying and logging it is safe: sizes
+  // must agree, and indexes and other numbers must be in range. Names need no check, because the planner
+  // rolls back a command with an empty or oversized one.
   body.check(rules);
   // Estimates the bytes that the command adds to a log entry, for batching and admission control.
   { body.estimated_bytes() } -> std::same_as<std::uint64_t>;
@@ -74,8 +74,8 @@ concept CommandBody = requires(const T& body, CommandRules& rules) {
 // When the broker stops submitting the steps of a command that has not ended.
 enum class StopsAt : std::uint8_t {
   deadline,  // stop at the caller's deadline
-  end,       // run to the end; the deadline only limits the wait for the first step
-  slice,     // stop at the deadline, or after kStepSliceUs with an outcome that tells the caller to go on
+  end,       // run all steps; the caller's deadline only limits the wait for the first
+  slice,     // stop at the deadline, or after kStepSliceUs; the caller must then ask for the rest
 };
 inline constexpr std::int64_t kStepSliceUs = 5'000'000;
 

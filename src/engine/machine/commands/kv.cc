@@ -262,8 +262,8 @@ KvOutcome plan(Cycle& cycle, const Command& command, const KvCommand& kv) {
     reads = true;
   }
 
-  // A command that mixes reads and writes emits a no-op if it wrote nothing, so that it still has a position
-  // in the log.
+  // A command with both reads and writes always gets a log entry, which orders it among the other commands.
+  // If none of its writes took effect, that entry is a no-op.
   if (writes && reads && !wrote) cycle.emit(Noop{});
   return out;
 }

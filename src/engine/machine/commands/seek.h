@@ -15,16 +15,17 @@ struct SeekCommand {
   std::string queue, group;
   std::optional<std::string> partition;  // the partition to seek in; nullopt: all partitions
   std::optional<std::int64_t> since_us;  // seek to the first message from this time on; nullopt: to the end
-  // The partition ids [from_pid, pid_end) remain to be moved. Both come from the previous step's outcome.
+  // The seek has yet to move the group's cursors in the partitions with ids in [from_pid, pid_end). Both
+  // values come from the outcome of the seek's previous step.
   std::uint64_t from_pid = 0;
   std::uint64_t pid_end = 0;
   ColdData cold;  // data that the broker has read from disk because this step asked for it
   // If set, the seek is to this offset, which the group reads next, and `since_us` is ignored. Codes:
   // bad_request, unless the offset is retained or is the partition's end.
   std::optional<std::int64_t> offset = {};
-  // Set for a Kafka share group. If the group is new to the queue, it is registered with this subscription,
-  // which says where it starts in the other partitions. Codes: conflict, if the name is that of a Kafka
-  // consumer group.
+  // Set if the group is a Kafka share group. If it is new to the queue, it is registered with this
+  // subscription, which says where it starts in the partitions that the seek does not move. The seek fails
+  // with `conflict` if a Kafka consumer group has the same name.
   std::optional<Subscription> share = {};
 
   void check(CommandRules& rules) const { rules.cold_data(cold); }
@@ -60,8 +61,8 @@ inline bool SeekCommand::advance(const Outcome& last) {
   return last.resume_from.has_value();
 }
 
-// Keeps `pid_end`, so that a step of the seek covers the same partitions when it is submitted again with the
-// data that it needed from disk.
+// Prepares to submit a step of the seek again, after the data that it asked for was read from disk. Keeping
+// the outcome's `pid_end` makes the step cover the same partitions.
 inline void SeekCommand::repeat(const Outcome& last) {
   pid_end = last.pid_end;
 }

@@ -59,8 +59,8 @@ BOOST_DESCRIBE_STRUCT(TimersOutcome, (), (ops))
 struct TimerFireCommand {
   static constexpr std::size_t kCommandId = 21;
   using Outcome = struct TimerFireOutcome;
-  // The tenant's memory limit never refuses the command that fires timers, because the tenant's due timers
-  // would then hold up those of other tenants. timers.cc postpones single timers instead.
+  // This command is exempt from the tenant's memory limit. If it were refused, the tenant's timers would stay
+  // due and hold up those of other tenants. Individual timers are postponed instead (timers.cc).
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
   struct Timer {
     std::string queue, key;

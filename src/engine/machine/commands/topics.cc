@@ -20,8 +20,8 @@ KafkaOutcome set_partitions(const Cycle& cycle, const std::string& tenant, Topic
   const std::int32_t min = body.mode == TopicCommand::Mode::create ? 1 : topic.partitions + 1;
   const store::Queue* queue = cycle.view.find_queue(tenant, topic.name);
   const std::int64_t groups = queue != nullptr ? cycle.view.counters(queue->id).groups : 0;
-  // Each new partition may need an index entry for every consumer group, so the more groups a topic has, the
-  // fewer partitions one command may add.
+  // Limit how many partitions one command may add. Each may need an index entry for every consumer group, so
+  // the more groups the topic has, the lower the limit.
   const std::int64_t added_max = std::max<std::int64_t>(std::int64_t{kFanOutMax} / (groups + 1), 1);
   const auto max = std::min<std::int64_t>(kTopicPartitionsMax, min - 1 + added_max);
   if (*body.partitions < min || *body.partitions > max)
@@ -198,7 +198,8 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   if (before < 0 || before > end)
     return {KafkaCode::offset_out_of_range, fmt::format("offset {} is outside 0 to {}", before, end)};
 
-  // Records below log_start exist only in a topic that was compacted, among its compacted records (the base).
+  // First delete from the records that compaction has kept (the base), which all lie below the log's first
+  // offset. Only a topic that was compacted has any.
   trim_base(cycle, pid, std::min(before, row.log_start));
   if (const auto base = store::kBases.get(cycle.view, pid); base && before <= row.log_start)
     return {.offset = base->start};
@@ -208,8 +209,9 @@ KafkaOutcome plan(Cycle& cycle, const Command& command, const DeleteRecordsComma
   ColdRead cold_read;
   const auto removal = measure_removal(cycle, body.cold, pid, start, cold_read);
   const bool more = !removal || removal->end < start;
-  // Before kExactRemovalVersion, a follower that forwarded the command might not decode an outcome that asks
-  // for another step or for a read from disk. An unfinished deletion then fails with a timeout instead.
+  // Whether the outcome may ask for another step or for a read from disk. Below this data version, the
+  // follower that forwarded the command might be unable to decode such an outcome, so an unfinished deletion
+  // of records fails with a timeout instead.
   const bool can_continue = data_version(cycle.view) >= kExactRemovalVersion;
   if (!removal && can_continue) return {.cold_reads = {cold_read}};
   if (removal) advance_start(cycle, pid, {.messages = *removal});

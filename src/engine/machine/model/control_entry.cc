@@ -26,9 +26,10 @@ std::optional<Bytes> membership_in(BytesView entry) {
   return std::get<MembershipSet>(std::move(decoded->effects.front())).membership;
 }
 
-// Encodes the marker that replaces a log entry which is skipped instead of applied. In the marker, `pid_base`
-// and `kv_version_base` say how many partition ids and KV versions to use up, and not what the next ones are,
-// because a wrong value there may be the reason why the entry is skipped.
+// Encodes the placeholder for a log entry that is skipped instead of applied. It must use up as many
+// partition ids and KV versions as the entry would have. Its `pid_base` and `kv_version_base` therefore hold
+// those counts (the second plus 1), and not the entry's first id and version, which may be the very values
+// that are wrong.
 Bytes encode_skip_marker(const Entry& skipped) {
   Entry marker{.now_us = skipped.now_us, .pid_base = 0, .kv_version_base = 1, .commands = {}, .effects = {}};
   for (const Effect& effect : skipped.effects) {

@@ -16,12 +16,13 @@ inline constexpr std::uint32_t kDataVersion = 17;
 // Each constant below is the lowest data version (format version of the whole cluster) at which a feature may
 // be used.
 
-// From this data version on, Kafka's DeleteRecords may take several steps and reads from the log the sizes of
-// appends that are no longer in memory, and a redriven message keeps the payload copy that its dead letter
-// had.
+// The data version that adds two features. Kafka's DeleteRecords may take several steps, and read from the
+// log the sizes of the batches that it removes. A dead letter that is returned to its consumer group
+// (redriven) keeps its copy of the payload.
 inline constexpr std::uint32_t kExactRemovalVersion = 13;
-// From this data version on, the row that records an erasure may have format 2, and an erasure also removes
-// the records of open Kafka transactions and the messages that the broker made from erased data.
+// From this data version on, erasing a partition's data also removes its records in open Kafka transactions,
+// and messages that were created from its erased timers, dead letters or transactions. The row that records
+// the erasure has more fields for this (format 2).
 inline constexpr std::uint32_t kErasureRow2Version = 13;
 // The data version that adds Kafka batches stored as they arrived, compaction, retention by size and count,
 // and the index of record timestamps.

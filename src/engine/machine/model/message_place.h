@@ -11,12 +11,12 @@ namespace queen::machine {
 
 enum class Place : std::uint8_t {
   log,  // the message is retained in the log
-  // Retention has removed the message, but its record stays in the log as long as its transaction id is
-  // remembered. A dead letter that is made now can still refer to the record.
+  // The message is past retention and no longer delivered, but the log keeps its record as long as its
+  // transaction id is remembered for deduplication. A new dead letter can still refer to that record.
   pinned_in_log,
-  // The message has left the log, but the queue has readBeyondRetention, so it may still be read from the
-  // lake. The planner cannot tell whether the lake has expired it, so a copy that a row holds may be the
-  // last, and must be kept.
+  // The log no longer has the message, but the queue has the option readBeyondRetention, so it may still be
+  // read from the lake. The planner cannot tell whether the lake has expired it, so a copy of it in the
+  // store, as in a dead letter, may be the only one and must be kept.
   maybe_in_lake,
   gone,
 };

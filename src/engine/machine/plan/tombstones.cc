@@ -42,8 +42,8 @@ bool has_baseline(const View& view, const store::Queue& queue, std::string_view 
   return has("committed") || has("baseline");
 }
 
-// Returns the time just after the sink registered for the queue. The sink must mirror every message of a
-// partition created from then on.
+// Returns the time just after the sink announced in the KV store that it copies the queue, or INT64_MAX if it
+// has not. The sink must copy every message of a partition created from then on.
 std::int64_t registered_since_us(const View& view, const store::Queue& queue, const std::string& sink) {
   std::int64_t since_us = INT64_MAX;
   for (const std::string& prefix : {std::string(kMirrorAllPrefix), mirror_prefix(queue.name)})
@@ -91,15 +91,16 @@ void plan_early_removal(Cycle& cycle, Pid pid, const Removal& removal) {
     const std::int64_t since_us = start_us ? *start_us : registered_since_us(cycle.view, queue, sink);
     if (partition.created_at >= since_us) continue;
 
-    // The sink needs only the first offset that it has lost, so skip it if a KV row already records an
-    // earlier removal from the partition. A row from before the sink's starting time (`since_us`) is
-    // replaced, because the sink was not going to copy those messages.
+    // A KV row tells the sink the first offset of the partition that was removed before it could be copied.
+    // Keep an existing row, which has an earlier offset, unless it was written before the time from which the
+    // sink copies (`since_us`): the sink never needed the messages that were removed then.
     std::string key = early_removal_key(sink, queue.name, cycle.view.partition_name(pid));
     const auto earlier = sink_row(cycle.view, queue.tenant, key);
     if (earlier && earlier->live_at(cycle.now) && earlier->updated + 1 >= since_us) continue;
 
-    // A sink that starts at `latest` loses only the messages from its starting time on. If their timestamps
-    // are no longer in memory, that offset cannot be found, and all removed messages count as lost.
+    // Find the first removed offset that the sink needed. A sink that starts at `latest` needs only the
+    // messages from its starting time on; if the timestamps to search are no longer in memory, all removed
+    // messages count as needed.
     std::int64_t first = partition.log_start;
     if (start_us) {
       if (removal.oldest_live_at && *removal.oldest_live_at < *start_us) continue;

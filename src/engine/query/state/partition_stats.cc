@@ -124,9 +124,10 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   count_ += found == files_.end() ? 0 : found->second.size();
 }
 
-// Returns the committed offset of the slowest named group or, if none has a stored cursor, of the default
-// group. A group that has not read the partition yet has only an estimated (implied) cursor. That may lower
-// the result but never raises it, because such a group has consumed nothing.
+// Returns the offset up to which a partition counts as consumed: the lowest committed offset of the named
+// consumer groups with a stored cursor or, if there are none, that of the default group. A named group that
+// has not read the partition yet has an implied cursor at its starting position, which can only lower the
+// result.
 std::int64_t consumed_to(const CursorStates& cursors) {
   std::optional<std::int64_t> named;
   std::int64_t queue_mode = -1, implied = INT64_MAX;

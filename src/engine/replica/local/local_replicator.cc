@@ -74,7 +74,8 @@ class LocalReplicator final : public Replicator {
     if (cause.code == Errc::busy && may_retry(cause)) return;
 
     {
-      // The entries after `first` were built on the assumption that `first` commits, so they are dropped too.
+      // Give up the entry `first`, which could not be written, and all later entries too, because they were
+      // planned on the assumption that it commits.
       const MutexLock lock(mutex_);
       lost_from_ = first;
       writer_.discard();

@@ -155,8 +155,8 @@ class RaftReplica final : private ConsensusHost {
   bool flush_scheduled_ = false, halted_ = false;
   std::int64_t next_view_us_ = 0;
   struct NoSpace {
-    // The commit index when a snapshot did not fit on the disk. The problem is reported until that index
-    // changes.
+    // The Raft commit index at the time when a snapshot did not fit on the disk. The replica reports a full
+    // disk until the commit index changes.
     EntryIndex commit;
     std::string text;
   };

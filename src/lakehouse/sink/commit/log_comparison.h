@@ -26,8 +26,8 @@ struct LogComparison {
   // The number of records that the log has and the lake lacks. A file that cannot be read counts as empty.
   std::uint64_t missing = 0;
   OffsetRange example = {};  // one record that the log has and the lake lacks, for the error message
-  // The records that the log has, the lake lacks and no manifest reports as lost, and the time of the oldest
-  // of them.
+  // The offsets of records that are in the log but not in the lake, and whose loss no commit's manifest
+  // reports yet. `oldest_unreported` is the timestamp of the oldest such record.
   OffsetRanges unreported = {};
   std::int64_t oldest_unreported = INT64_MAX;
   // The time of the newest record that both the log and the lake have. Up to that time, the log that wrote
@@ -35,10 +35,10 @@ struct LogComparison {
   std::optional<std::int64_t> newest_shared = {};
 };
 
-// Looks in the lake, as of the commit `lake`, for each of the log's records of the times [from, to), in µs.
-// Records that the table's retention has expired count as present, and so do those after that commit, which a
-// later window will have. The caller holds the permit of acquire_recovery_permit(). Fails if the broker
-// cannot be read, the lease is lost or the task is interrupted.
+// Checks which of the log's records with timestamps in [from, to), in µs, are in the lake as of the commit
+// `lake`. A record counts as present if the table's retention has expired it, or if it is newer than that
+// commit and so has yet to be uploaded. The caller holds the permit of acquire_recovery_permit(). Fails if
+// the broker cannot be read, the lease is lost or the task is interrupted.
 Task<tl::expected<LogComparison, RunStop>> compare_log_with_lake(QueueContext& context, Lease& lease,
                                                                  Committed lake, std::int64_t from,
                                                                  std::int64_t to);

@@ -79,8 +79,8 @@ class Document {
   std::optional<std::string> add_field(std::string_view field, const element& value) {
     if (field == "secretKey")
       return "secretKey is not a field of the document: pass it as a separate field of the request";
-    // The field `credentials` counts as a secret too, which keeps a tenant from choosing the node's own
-    // credentials.
+    // Refuse a field whose name looks like that of a secret. This includes `credentials`, so a tenant cannot
+    // make its sink use the node's own credentials.
     if (Status status = check_not_secret(field); !status) return status.error().what;
 
     std::string fields;
@@ -132,7 +132,7 @@ class Document {
       if (value.is_bool()) return std::nullopt;
       wanted = "a boolean";
     }
-    if (looks_secret(setting.name))  // the error omits the value, which may be a credential
+    if (looks_secret(setting.name))  // do not quote a value that may be a credential in the error
       return fmt::format("{} is {}, which is not {}", field, kind_of(value), wanted);
     return fmt::format("{}={} is not {}", field, sink::quoted(variable), wanted);
   }

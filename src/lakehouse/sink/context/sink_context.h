@@ -30,8 +30,8 @@ namespace queen::sink {
 // How many windows (batches of records) the sinks of a node may encode and upload at once. The encoded
 // objects are not charged to the memory budget.
 inline constexpr int kNodeWindowSlots = 4;
-// How many of the node's upload slots one sink may hold. One is left for other tenants, in case this sink's
-// bucket is unresponsive.
+// How many uploads one sink may run at once: one fewer than the node allows, so that a sink whose bucket
+// hangs cannot block the uploads of other tenants.
 inline constexpr int kSinkWindowSlots = kNodeWindowSlots - 1;
 inline constexpr std::int64_t kLogIntervalUs = 5 * kSecondUs;
 
@@ -49,7 +49,7 @@ struct SinkNode {
   Job* job = nullptr;  // the entry for table maintenance in the node's list of jobs; may be null
   ClaimOrder claims;
   AsyncSemaphore windows;
-  AsyncSemaphore reads;  // limits concurrent reads of the log, which the memory budget omits
+  AsyncSemaphore reads;  // limits concurrent reads of the log, whose buffers the memory budget does not count
   MetricRegistry metrics;
   std::map<Executor*, FairPool> builder_turns;
 };
@@ -116,10 +116,10 @@ struct SinkContext {
   // thread, because the sink's executor also refreshes every lease and must not be held up.
   Task<void> run_for_partitions(std::size_t partitions, std::function<void()> work);
   Task<WindowSlot> acquire_window_slot();
-  // Acquires the sink's single permit for keeping manifests or offsets from a tenant's bucket in memory. It
-  // keeps a tenant from multiplying that memory by the number of its queues. The operator's own bucket needs
-  // no permit, and gets an empty one. Acquire it before an upload slot, and do not wait for the memory budget
-  // while holding it.
+  // Waits until no other queue of this sink holds manifests or offsets from the bucket in memory, so that a
+  // tenant cannot multiply that memory by its number of queues. If the bucket is the operator's, and so
+  // trusted, returns an empty permit at once. Acquire the permit before an upload slot, and do not wait for
+  // the memory budget while holding it.
   Task<RecoveryPermit> acquire_recovery_permit();
   // Shows a report of possibly lost records, just written to the KV row `key`, in the sink's status at once,
   // without waiting for the next poll of those rows.
@@ -140,7 +140,8 @@ struct SinkContext {
 struct RunStop {
   QueueState state = QueueState::failed;
   std::string why;
-  // The bucket has more or fewer windows than the broker committed, which `queenctl lake continue` resolves.
+  // Set if the cause is that the commits in the bucket are ahead of or behind the broker's record of them. An
+  // operator can resolve that with `queenctl lake continue`.
   bool continuable = false;
   bool idle = false;  // the queue does not exist, and its files in the bucket need no work now
   // Set if the queue must wait for the schema registry, with the ids to wait for; see choose_decoder().
@@ -152,23 +153,26 @@ struct RunStop {
 struct MaintenanceSchedule {
   // Monotonic times of the next periodic maintenance, and of the next check for an operator's request.
   std::int64_t pass_at_us = 0, poll_at_us = 0;
-  // The KV version of the table policy (the operator's retention and requests) when it was last read, and
-  // whether the lake then had all records up to the time of that version.
+  // The version of the KV row with the operator's requests for the table, as last read, and whether the lake
+  // then had all records from before that row was written. A change in either starts maintenance.
   std::pair<std::uint64_t, bool> policy = {};
   std::int64_t merged_before = 0;  // log time before which the table's files need no more merging
   // A hash of the table's columns and options. If it changes, old files are considered for merging again.
   std::uint32_t columns_hash = 0;
   std::uint64_t files_checked = 0;
-  // Monotonic time since which the schema registry has failed for some schema ids while answering for others.
+  // Monotonic time since which the copying task has been unable to fetch some schemas from a schema registry
+  // that does answer for others.
   std::optional<std::int64_t> schema_refused_since_us = {};
   std::size_t next_job = 0;
-  // The last committed window's number if the queue is deleted and its table needs no work yet; otherwise 0.
+  // If the queue is deleted and its table needs no maintenance for now, the number of its last commit;
+  // otherwise 0.
   std::uint64_t idle_k = 0;
-  // The id of the Iceberg snapshot that garbage collection has marked as its starting point, once the table's
-  // entry in AWS Glue names that snapshot or a later one; otherwise 0.
+  // The id of the Iceberg snapshot by which garbage collection judges files to be unreferenced, or 0 while
+  // AWS Glue may still point readers to an older snapshot, which may need those files.
   std::uint64_t glue_marked_k = 0;
   std::int64_t glue_reached_at = 0;  // log time at which `glue_marked_k` last changed
-  // Whether the list of live files must be rebuilt from the Iceberg table before an erasure can scan it.
+  // Whether the sink's list of live files must be rebuilt from the Iceberg table, which has more files,
+  // before records can be erased from all of them.
   enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;
 };
 
@@ -191,29 +195,36 @@ struct QueueContext {
   std::string memory_key;
   Interrupt interrupt;
   QueueRow row;
-  bool alignment_checked = false;  // the check for a change of QUEEN_S3_ALIGN has been made
+  // Set once the sink has checked whether the setting QUEEN_S3_ALIGN still matches the hourly or daily
+  // folders in the bucket, so that it warns only once.
+  bool alignment_checked = false;
   // Counts the queue towards this node's share of the sink's queues, from the claim of its lease until the
   // release.
   ClaimOrder::Ticket sink_ticket;
   bool absent = false;  // the queue does not exist, so it is ignored when queues are shared among nodes
-  // The number of the window that the last recovery confirmed to be absent from the bucket.
+  // The commit number whose manifest the queue's last recovery looked for in the bucket and, as expected, did
+  // not find. It saves repeating that check for a queue that does not exist.
   std::uint64_t absent_manifest_k = 0;
   // Records that were skipped as older than the sink's start, in earlier, deleted queues of this name.
   std::uint64_t skipped_before = 0;
   // Memory for offsets that were loaded from a checkpoint, of partitions that have not yet been seen in the
   // log.
   std::uint64_t checkpoint_bytes = 0;
-  // The lowest window number among the part objects that the current checkpoint uses. Older parts may be
-  // deleted.
+  // A checkpoint of the sink's read offsets refers to objects that earlier checkpoints wrote. This is the
+  // lowest commit number among those that the current one needs; older ones may be deleted.
   std::uint64_t parts_from_k = 0;
-  std::string hinted_table;  // the Iceberg metadata file that was last written into version-hint.text
-  std::uint64_t glue_k = 0;  // the oldest Iceberg snapshot id that the table's entry in Glue may still name
+  // The Iceberg metadata file that the sink last named in version-hint.text, the object in which readers look
+  // up the table's current version.
+  std::string hinted_table;
+  // The id of the oldest Iceberg snapshot to which AWS Glue may still point the table's readers.
+  std::uint64_t glue_k = 0;
   bool maintenance_wanted = false;  // makes the next maintenance of the table start at once
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
-  // Monotonic time since which the schema registry has failed for some schema ids while answering for others.
+  // Monotonic time since which maintenance has been unable to fetch some schemas from a schema registry that
+  // does answer for others.
   std::optional<std::int64_t> schema_refused_since_us;
-  // Null in the context of the task that copies the queue's records. Table maintenance has a second context,
-  // with its own interrupt but no status; there this points to the context of the copying task.
+  // A queue has two contexts: one for the task that copies its records, and one for table maintenance, which
+  // has its own interrupt but no status. In the second this points to the first; in the first it is null.
   QueueContext* mirroring = nullptr;
   // Memory that table maintenance last charged to the budget. A job ends by charging 0.
   std::uint64_t job_bytes = 0;

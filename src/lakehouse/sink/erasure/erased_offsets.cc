@@ -25,9 +25,10 @@ std::uint64_t unlisted_erased_max(const QueueContext& context, const Intent& int
   if (unlisted == 0 || context.sink.calls.erasures() == nullptr) return 0;
 
   const auto add = [&](const store::ErasureKey&, const store::ErasureRow& row) {
-    // Estimates how many of an upload's unlisted records this erasure removed. The upload's KV row lists
-    // offsets in partition order until it is full, so earlier partitions have none. If the partition was
-    // recreated after the window, its old size is unknown, so all unlisted records are counted.
+    // Add an upper bound on the upload's records that this erasure removed and whose offsets the upload's KV
+    // row had no room to list. That list is in partition order, so a partition before its last one is fully
+    // listed. If the partition was recreated after the upload's time range, its old size is unknown, so all
+    // unlisted records are counted.
     if (row.before > intent.bounds.t_start && (listed.empty() || row.partition >= listed.back().partition))
       erased += row.partition_created_at < intent.bounds.t_end ? row.end_offset : unlisted;
     return erased < unlisted;

@@ -27,7 +27,7 @@ struct IntentRange {
   static constexpr bool kAllRequired = true;
   std::string partition;
   std::uint64_t from = 0, to = 0;
-  // Creation time of the partition; set only if the offsets are lost.
+  // Creation time of the partition; set only if this range reports records that were lost instead of copied.
   wire::Omitted<std::int64_t> created_at{};
 };
 BOOST_DESCRIBE_STRUCT(IntentRange, (), (partition, from, to, created_at))
@@ -231,8 +231,8 @@ Result<Intent> parse_intent(std::string_view json) {
 }
 
 void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
-  // Keeps the table's current user-defined columns if `next` is not a valid schema evolution of them. That
-  // happens for a window in JSONL format, which has no columns.
+  // Keep the table's user-defined columns if the new ones, `next`, are not a valid schema evolution of them.
+  // That happens when records are committed as JSONL, which has no columns.
   if (!lake::check_evolution(columns, next)) return;
   const auto source = [](const lake::Column& column) {
     return std::tie(column.pointer, column.precision, column.unit);

@@ -25,19 +25,19 @@ struct LeaseRow {
   bool operator==(const LeaseRow&) const = default;
 };
 
-// Where the first attempt to upload a window writes it, and which records it has. Stored before the upload,
-// so that another node can repeat it.
+// The destination and the records of an upload to the bucket. They are stored before the first attempt, so
+// that another node can repeat the upload exactly.
 struct IntentDetails {
   std::string bucket, prefix, align;
   std::uint64_t records = 0;
-  // The offset ranges that the window reports as lost, followed by those of its records. encode() keeps as
-  // many as fit in 16 KiB.
+  // The offset ranges that this upload reports as lost, followed by the ranges of the records that it
+  // contains. Only as many as fit in 16 KiB are stored.
   OffsetRanges offsets;
-  // Set if another build of Queen than the one that began this upload has begun to repeat it, so that the
-  // attempts may differ in their bytes.
+  // Set if an interrupted upload is being repeated by a different build of Queen than the one that began it.
+  // The two may encode the same records as different bytes.
   bool other_writer = false;
-  // How many leading entries of `offsets` are ranges of lost records. For those, the creation time of the
-  // partition (`ts_min`) is stored too.
+  // How many ranges at the start of `offsets` describe lost records instead of uploaded ones. Each of those
+  // is stored with its partition's creation time, which is in its `ts_min`.
   std::size_t lost_ranges = 0;
   bool operator==(const IntentDetails&) const = default;
 };
@@ -75,22 +75,24 @@ struct TablePolicy {
 // lease writes it.
 struct MaintenanceState {
   std::string queue;
-  // The state of the table that is *marked* for garbage collection: its last window number, metadata file and
-  // inventory at the log time `marked_at`. Objects that were unreferenced then are deleted after a grace
-  // period. `marked_k` is 0 if nothing is marked.
+  // The state of the table that garbage collection recorded (*marked*) at the log time `marked_at`: the
+  // number of its last commit, its metadata file and the key of its list of live files. Objects that were
+  // unreferenced then are deleted after a grace period. `marked_k` is 0 if nothing is marked.
   std::uint64_t marked_k = 0;
   std::string table = {}, inventory = {};
-  // When the table was marked for garbage collection, in µs. Stored as 0 if that is the time of this row's
-  // last write.
+  // When garbage collection recorded the table's state, in µs; its grace period counts from then. A stored 0
+  // stands for the time at which this KV row was last written.
   std::int64_t marked_at = 0;
-  // The files that windows up to this number removed from the table have been deleted from the bucket.
+  // The files that commits up to this number removed from the table have been deleted from the bucket too.
   std::uint64_t swept_k = 0;
-  std::int64_t repaired_at = 0;  // time of the last operator's request for a repair that was carried out
-  // The table has had files under an earlier key prefix. Copied from the inventory, because a repair of the
-  // inventory could not find that out from the bucket.
+  // When an operator requested the last repair of the table that has been carried out.
+  std::int64_t repaired_at = 0;
+  // Whether the table has had files under an earlier S3 key prefix. The list of live files has the same flag,
+  // but it could not be recovered from the bucket if that list had to be rebuilt.
   bool other_prefix = false;
   // The table of a deleted queue needs no maintenance before the log time `idle_until` (µs), as long as its
-  // last window has the number `idle_k` and its TablePolicy row has the version `idle_policy`.
+  // last commit still has the number `idle_k`, and the KV row with the operator's requests (TablePolicy)
+  // still has the version `idle_policy`.
   std::int64_t idle_until = 0;
   std::uint64_t idle_k = 0, idle_policy = 0;
 };
@@ -102,18 +104,19 @@ std::string encode(const MaintenanceState& state);
 Result<MaintenanceIntent> parse_maintenance_intent(std::string_view json);
 Result<TablePolicy> parse_table_policy(std::string_view json);
 Result<MaintenanceState> parse_maintenance_state(std::string_view json);
-// Encodes and parses the marker object that maintenance writes before it deletes manifests. It holds the
-// number of a committed window. Errors: corrupt.
+// Encodes and parses the object in which maintenance stores the latest commit number before it deletes
+// manifests. It lets a node that is restored from a backup see that the bucket is ahead of it, although those
+// manifests are gone. Errors: corrupt.
 std::string encode_maintained(std::uint64_t k);
 Result<std::uint64_t> parse_maintained(std::string_view json);
 
-// How the binary values of a window's records are decoded. Together with the schemas in the KV store, it
-// determines their JSON.
+// The parameters for decoding the binary values of one upload to JSON. With the same parameters and the
+// schemas in the KV store, a repeated upload produces the same JSON.
 struct Decoding {
   static constexpr bool kAllRequired = true;
   std::string source;  // hash of the schema registry's URL
-  // Sequence number of the newest stored schema that the window uses. Schemas that were stored later are
-  // ignored.
+  // Schemas are numbered in the order in which they were added to the KV store. Decoding uses only those up
+  // to this number, so that a repeated upload produces the same JSON.
   std::uint32_t schema_row = 0;
   std::uint64_t json_bytes_max = 0;
   bool operator==(const Decoding&) const = default;
@@ -123,15 +126,16 @@ BOOST_DESCRIBE_STRUCT(Decoding, (), (source, schema_row, json_bytes_max))
 // The outcome of decoding binary values to JSON, for one window or for all windows of a queue.
 struct DecodingResult {
   static constexpr bool kAllRequired = true;
-  std::uint32_t schema_row = 0;  // sequence number of the newest stored schema that was used
-  std::uint64_t undecoded = 0;   // number of binary values that could not be decoded to JSON
+  // The highest sequence number, in the KV store, of the schemas that were used to decode the values.
+  std::uint32_t schema_row = 0;
+  std::uint64_t undecoded = 0;  // number of binary values that could not be decoded to JSON
   bool operator==(const DecodingResult&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(DecodingResult, (), (schema_row, undecoded))
 
-// The KV row that announces a window's bounds and format before its upload, so that another node can repeat
-// the upload. The format fields are strings, so that a row from another build can be parsed and its
-// unsupported values reported.
+// The KV row that announces the upload of a window (the records of a range of log time, committed as a unit),
+// so that another node can repeat an interrupted upload. The format fields are strings, so that a row from
+// another build can be parsed and its unsupported values reported.
 struct Intent {
   WindowBounds bounds;
   std::string format, compression, layout, writer;
@@ -146,8 +150,8 @@ struct WindowFormat {
   lake::Kind kind;
   Layout layout = Layout::merged;
   lake::Columns columns = {};
-  // Whether the objects have columns for a message's key, headers and binary value. It is not stored before
-  // the upload, because it follows from the previous commit and the records.
+  // Whether the uploaded files have columns for a message's key, headers and binary value. The KV row that
+  // announces an upload omits this, because it can be derived from the previous commit and the records.
   bool message_columns = false;
   bool identity_columns = false;
   std::optional<Decoding> decoding = {};
@@ -177,24 +181,25 @@ struct ContinueRequest {
 // The *commit pointer*: the KV row that names the last window of a queue that was committed to the lake.
 struct Committed {
   std::uint64_t k = 0;
-  // The end of the last committed window, in µs. It is stored as ISO 8601, which retention reads to wait for
-  // the sink, but is also accepted as an integer.
+  // The log time, in µs, up to which records have been committed to the lake. Retention reads it in order to
+  // wait for the sink. It is written as ISO 8601 text; the parser also accepts an integer.
   std::int64_t t_end = 0;
   std::string manifest;  // bucket key of the last committed window's manifest
   std::uint64_t records = 0, bytes = 0;
   std::int64_t committed_at_ms = 0;
   // The location of the Iceberg table's metadata file; empty if there is no table. The table may lack the
-  // newest windows while it is turned off or is still adding earlier ones.
+  // newest commits while Iceberg output is turned off, or while it is catching up with earlier commits.
   std::string table = {};
   lake::Columns columns = {};  // the user-defined Parquet columns that are in use
   // Whether objects have columns for a message's key, headers and binary value. Once set, it stays set.
   bool message_columns = false;
   // Key of the root object of the list of live files; empty until maintenance has first committed.
   std::string inventory = {};
-  std::uint64_t maintained_k = 0;   // number of the last window that maintenance committed
+  std::uint64_t maintained_k = 0;   // number of the last commit that table maintenance made
   std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   bool dropped = false;             // the table was dropped; there is none until new records are committed
-  // The number of the last window that `queenctl lake continue` took over from the bucket after a restore.
+  // The number of the last commit that `queenctl lake continue` found in the bucket and adopted, after the
+  // broker was restored from an older backup.
   std::uint64_t continued_k = 0;
   // The time spans whose records are in the lake but not in this log, in order; at least one for each restore
   // from a backup.
@@ -203,8 +208,8 @@ struct Committed {
   // JSON pointer, type or unit last changed. Empty if all are 0.
   std::vector<std::uint64_t> misfits = {};
   DecodingResult decoding = {};
-  // Set by `queenctl lake continue` after a restore. The log may have records from this time on (µs) that the
-  // committed windows lack, and that no manifest reports as lost yet. See sink/commit/continuation.h.
+  // The time (µs) from which the log may have records that the lake lacks and that no manifest reports as
+  // lost yet. Set by `queenctl lake continue` after a restore from a backup; see sink/commit/continuation.h.
   std::optional<std::int64_t> unreported_from = {};
 
   // Switches to `next`, the user-defined columns of a new window, and adds that window's counts of values
@@ -249,8 +254,8 @@ Result<lake::Columns> parse_columns_document(std::string_view json);
 struct UnknownLoss {
   static constexpr bool kAllRequired = true;
   std::string queue;
-  // How many offset ranges may be lost; 0 if the report is about whole windows that are missing from the
-  // bucket.
+  // How many offset ranges may be missing from the lake. It is 0 if the report is instead about whole commits
+  // that the bucket lacks.
   std::uint64_t ranges = 0;
   std::string partition;           // the partition of the first offset range that may be lost
   std::uint64_t from = 0, to = 0;  // the first offset range that may be lost, inclusive
@@ -266,10 +271,11 @@ Result<UnknownLoss> parse_unknown_loss(std::string_view json);
 struct LossCount {
   std::string queue;
   std::uint64_t records = 0;
-  // `uncommitted` is how many of the counted lost records are not yet named in a manifest, as of window
-  // number `k`. After a restart the sink finds them again, and must not count them twice.
+  // `uncommitted` is how many of the lost records in the total had not been reported in a manifest as of
+  // commit number `k`. After a restart the sink detects their loss again, and must not count them twice.
   std::uint64_t uncommitted = 0, k = 0;
-  // Offsets of the lost records that no manifest names yet. Only the first 16 KiB are stored.
+  // The offsets of the lost records that no commit's manifest has reported yet. Only as many ranges as fit in
+  // 16 KiB are stored.
   OffsetRanges ranges = {};
   bool operator==(const LossCount&) const = default;
 };

@@ -21,10 +21,11 @@ struct LiveFile {
   ManifestObject object;
   std::int64_t min_ts = 0, max_ts = 0;  // bounds of the file's record timestamps, in µs, inclusive
   std::uint32_t columns_hash = 0;       // hash of the user-defined columns that the file was written with
-  // If set, decoding the file's binary values again is useless until the queue uses a stored schema with a
-  // higher sequence number than this.
+  // If set, the file's binary values are decoded to JSON as far as the schemas up to this sequence number
+  // allow. Rewriting the file to decode more is useless until the queue uses a later schema.
   std::optional<std::uint32_t> decoded_through = {};
-  // URL hash of the schema registry to which `decoded_through` applies; empty if it applies to any.
+  // Hash of the URL of the schema registry with which the file's values were decoded. `decoded_through` holds
+  // only for that registry or, if this is empty, for any.
   std::string decoded_source = {};
   static constexpr std::uint32_t kAllSchemas = INT32_MAX;
   // Returns false for a JSONL object, which is in the lake but not in its Iceberg table.
@@ -49,12 +50,12 @@ struct PageEntry {
   std::string key;
   std::int64_t min_ts = 0, max_ts = 0;  // bounds of the record timestamps in the page's files, µs, inclusive
   std::uint64_t entries = 0;
-  // Key of a second copy of the page's ranges of lost offsets, because a repair cannot recover those from the
-  // Iceberg table. Empty if the page has none.
+  // The key of an object with a second copy of the lost offset ranges that this page lists; empty if it lists
+  // none. If the page is lost, its files can be recovered from the Iceberg table, but those ranges cannot.
   wire::Omitted<std::string> lost_copy = {};
   bool operator==(const PageEntry& other) const {
     return key == other.key;
-  }  // comparing keys suffices, because a key contains the hash of the page's content
+  }  // a page's object key contains the hash of its content, so equal keys mean equal pages
 };
 BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 
@@ -63,14 +64,17 @@ BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
 struct TableErasure {
   static constexpr bool kAllRequired = true;
   std::string partition;
-  std::int64_t before = 0;        // µs; the partition's records before this time are to be erased
-  std::int64_t clean_before = 0;  // µs; no live file has an older record of the partition
-  bool scanning = false;          // a scan of the files for this erasure is unfinished, and will be resumed
+  std::int64_t before = 0;  // µs; the partition's records before this time are to be erased
+  // The erasure's progress: no file of the table still has a record of the partition from before this time
+  // (µs).
+  std::int64_t clean_before = 0;
+  bool scanning = false;  // set while the search of the table's files for records to erase is unfinished
   std::uint64_t rows = 0, files = 0;
-  // Number of the window whose commit removed the last erased record; 0 until the maintenance after that
-  // commit.
+  // The number of the commit that removed the last of the erased records from the table. It is 0 until the
+  // next run of maintenance fills it in.
   std::uint64_t k = 0;
-  // Set if the table keeps rows of other partitions that have the erased partition's name as their key.
+  // Set if the erased partition's name still appears in the table, as the message key of records in other
+  // partitions, which the erasure does not remove.
   wire::Omitted<bool> key_remains = {};
 
   bool rewritten() const { return clean_before >= before; }
@@ -87,25 +91,25 @@ BOOST_DESCRIBE_STRUCT(TableErasure, (),
 
 struct Inventory {
   static constexpr bool kAllRequired = true;
-  // The inventory lists the live files of the windows numbered `first_k` to `through_k`. The manifests of
-  // earlier windows were already missing when maintenance began, and their objects are never rewritten or
+  // This list of live files covers the commits numbered `first_k` to `through_k`. The manifests of earlier
+  // commits were already missing when table maintenance began, so their objects are never rewritten or
   // deleted.
   std::uint64_t first_k = 1, through_k = 0;
-  // Objects that maintenance wrote with a lower generation number in their key are never deleted, because the
-  // list that said which of them are live was lost.
+  // The key of an object that table maintenance writes has a generation number. Objects with a lower number
+  // than this are never deleted, because the list that said which of them are in use was lost.
   std::uint64_t first_generation = 0;
-  std::int64_t t_end = 0;           // end time of the last window that the inventory covers, µs
+  std::int64_t t_end = 0;           // the list covers the records up to this log time, in µs
   std::int64_t expired_before = 0;  // µs; older records may have been removed by retention
   // The lake has had files under an earlier key prefix, where the sink deletes nothing.
   bool other_prefix = false;
   std::vector<PageEntry> pages;  // the pages that list the live files, oldest records first
   // Says when each partition was written. Empty unless the queue has the option readBeyondRetention.
   PartitionIndex index;
-  // Keys of the pages that list the data files which the commit of this inventory removed (without their
-  // statistics) and added.
+  // The keys of the objects that list which data files the commit of this list removed from the table, and
+  // which it added. Removed files are listed without their statistics.
   std::vector<std::string> removed, added;
   std::vector<TableErasure> erasures = {};
-  // If the inventory omits the first windows, the time (µs) at which the windows that it covers begin.
+  // If this list of live files omits the earliest commits, the log time (µs) at which its records begin.
   std::int64_t omitted_before = 0;
   bool operator==(const Inventory&) const = default;
 };

@@ -18,8 +18,9 @@ struct Extent {
   std::uint64_t hash = 0;  // hash of the partition's name
   TimeSpan times{0, 0};
   std::uint64_t first = 0, last = 0;
-  // Number of the group of consecutive files that has these offsets. It is 0 if the offsets are lost; `times`
-  // is then the partition's creation time.
+  // The number of the slice (a group of consecutive data files) that holds the records at these offsets. It
+  // is 0 if the records were lost before they reached the lake; `times` is then the partition's creation
+  // time.
   std::uint64_t slice = 0;
   auto operator<=>(const Extent&) const = default;
 };
@@ -33,8 +34,8 @@ std::uint64_t partition_hash(std::string_view name);
 // the same slice (group of files).
 void normalize(Extents& extents);
 
-// One object of the partition index: a node of a trie over the hashes of partition names. New entries go into
-// level 0, and move down when a node is full.
+// One object of the index that says when each partition was written. The objects form a trie over the hashes
+// of partition names: new entries go into the root (level 0), and move down a level when an object is full.
 struct IndexSegment {
   static constexpr bool kAllRequired = true;
   static constexpr std::uint32_t kLevelMax = 10;
@@ -42,13 +43,13 @@ struct IndexSegment {
   std::uint64_t prefix = 0;
   std::string key = {};
   std::int64_t max_ts = 0;
-  // The byte position at which each block of the object ends. The blocks divide the segment's range of hashes
-  // evenly.
+  // The byte position at which each block of this index object ends. Each block has the entries for an equal
+  // part of the object's range of partition name hashes.
   std::vector<std::uint64_t> block_ends = {};
 
   static std::uint64_t prefix_of(std::uint64_t hash, std::uint32_t at_level);
-  // Returns whether the level and block positions of an index segment, as read from the bucket, are within
-  // their limits. The methods below require that.
+  // Returns whether `level` and `block_ends`, which come from the bucket and are untrusted, are within their
+  // limits. Call the methods below only if they are.
   bool valid() const;
   bool covers(std::uint64_t hash) const { return prefix_of(hash, level) == prefix; }
   std::size_t block_of(std::uint64_t hash) const;
@@ -60,8 +61,9 @@ BOOST_DESCRIBE_STRUCT(IndexSegment, (), (level, prefix, key, max_ts, block_ends)
 
 struct PartitionIndex {
   static constexpr bool kAllRequired = true;
-  std::int64_t before = 0;             // µs; the index has all older records
-  std::vector<TimeSpan> skipped = {};  // times that are not indexed, because a file was unreadable
+  std::int64_t before = 0;  // the partition index covers all records written before this time, in µs
+  // The time spans whose records are missing from the partition index, because a data file was unreadable.
+  std::vector<TimeSpan> skipped = {};
   // A slice is a group of consecutive files that is cheap to search: within one hour, and about as large as
   // one merged file. These are the number of the current slice and its size so far.
   std::uint64_t slice = 1, slice_bytes = 0;
@@ -72,8 +74,9 @@ BOOST_DESCRIBE_STRUCT(PartitionIndex, (), (before, skipped, slice, slice_bytes, 
 
 inline constexpr std::size_t kSegmentExtentsMax = 1 << 18;
 
-// Encodes index entries as one object, and sets `segment.max_ts` and `segment.block_ends`. `extents` must
-// have been through normalize(), and their hashes must belong to `segment`.
+// Encodes entries of the partition index as the object for `segment`, and sets `segment.max_ts` and
+// `segment.block_ends`. `extents` must be sorted and joined by normalize(), and their partition hashes must
+// lie in the segment's range.
 Bytes encode_segment(std::span<const Extent> extents, IndexSegment& segment);
 // Decodes an untrusted block of the partition index, and appends its entries to `out`. Errors: corrupt, also
 // if `out` would exceed kSegmentExtentsMax entries.

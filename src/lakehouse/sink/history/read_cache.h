@@ -52,7 +52,8 @@ struct TenantReads {
   // The memory account to which the tenant's cached values are charged.
   const std::shared_ptr<broker::HeldAccount> account;
   const std::weak_ptr<void> replica;  // expires when this node's replica for the tenant is closed
-  // Unique prefix of the cache keys of these reads, so that values from older sink settings are never found.
+  // A unique number that prefixes the tenant's cache keys. It changes with the sink's settings, so values
+  // that were cached under older settings are never found.
   const std::uint64_t id;
   const std::weak_ptr<TenantLake> lake;
   AsyncSemaphore calls, requests;

@@ -32,16 +32,17 @@
 namespace queen::sink {
 
 struct SweepRequest {
-  // Names the table as it was at least a grace period ago. Only what was unreferenced then is deleted.
+  // The table's state as it was recorded at least a grace period ago. Only objects that were already
+  // unreferenced then are deleted, so that running queries keep their files.
   MaintenanceState mark;
-  Committed pointer;  // the queue's latest commit
+  Committed pointer;  // the KV row that describes the queue's latest commit to the lake
   std::string uuid;   // UUID of the queue's current Iceberg table
 };
 
-// Deletes the queue's unreferenced objects, and adds their number to `deleted`. Returns a window number such
-// that every file which that window or an earlier one removed from the table is now deleted, or 0 if nothing
-// could be deleted. It can be repeated after an error, except after `damaged`, which needs a newer
-// `request.mark`. Used on the sink's executor.
+// Deletes the queue's unreferenced objects from the bucket, and adds their number to `deleted`. Returns the
+// commit number up to which all files that commits removed from the table are now deleted, or 0 if nothing
+// could be deleted. It can be repeated after an error, but one that is flagged `damaged` needs a newer
+// recorded state of the table in `request.mark`. Used on the sink's executor.
 Task<TableResult<std::uint64_t>> sweep(QueueContext& context, Lease& lease, SweepRequest request,
                                        std::uint64_t& deleted);
 

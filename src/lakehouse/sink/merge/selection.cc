@@ -6,9 +6,10 @@ namespace queen::sink {
 namespace {
 
 constexpr std::ptrdiff_t kSettledSmallFilesMax = 2;
-// While an Iceberg partition still gets new files, a merge must either fill a file, or combine this many
-// files into one that is kTierGrowthMin times the largest. The number of times that a record is rewritten is
-// then logarithmic. By default an hour gets only 12 files, so they are rewritten once.
+// While an Iceberg partition still gets new files, a merge must either produce a full-sized file, or combine
+// at least this many files into one that is kTierGrowthMin times the largest of them. A record is then
+// rewritten only a logarithmic number of times. With default settings an hourly partition gets 12 files, too
+// few for this rule, so they are merged only once.
 constexpr std::size_t kTierFilesMin = 16;
 constexpr std::uint64_t kTierGrowthMin = 4;
 

@@ -29,12 +29,14 @@ struct LastError {
 struct TableStatus {
   std::string metadata;  // location of the Iceberg metadata file; empty before the first snapshot
   std::uint64_t snapshot = 0;
-  // How many committed windows the Iceberg table lacks, because they are JSONL or no longer in the bucket.
+  // How many of the sink's commits the Iceberg table omits, because their files are JSONL or no longer in the
+  // bucket.
   std::uint64_t windows_omitted = 0;
-  std::string error;  // why the Iceberg table cannot catch up with the committed windows; empty if it can
+  std::string error;  // why the sink cannot add its latest commits to the Iceberg table; empty if it can
   std::uint64_t rows = 0, files = 0, bytes = 0, snapshots = 0;
   std::int64_t oldest_snapshot_us = 0;
-  // The table has as many snapshots as it may keep, so it drops them before they reach the configured age.
+  // True if the table has reached its maximum number of Iceberg snapshots, so that old ones are dropped
+  // before they reach the configured age.
   bool snapshots_capped = false;
 };
 
@@ -49,8 +51,8 @@ struct GlueStatus {
 // it.
 struct MaintenanceStatus {
   bool running = false;
-  std::uint64_t last_k = 0;  // number of the last window that maintenance committed
-  // The files that windows up to this number removed from the table have been deleted from the bucket.
+  std::uint64_t last_k = 0;  // number of the last commit that table maintenance made
+  // The files that commits up to this number removed from the table have been deleted from the bucket too.
   std::uint64_t swept_k = 0;
   std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   // Totals since the sink started on this node.
@@ -72,8 +74,8 @@ struct QueueRow {
   // Lost records that any node has found and no operator has acknowledged. Set only by
   // StatusBoard::snapshot().
   std::uint64_t records_lost = 0;
-  // The number of partitions that the sink knew after its last complete listing of the queue's changed
-  // partitions.
+  // How many partitions of the queue the sink was tracking when it last finished asking the broker for the
+  // partitions that have changed.
   std::optional<std::uint64_t> swept_partitions;
   std::optional<std::uint64_t> checkpoint_age_windows;  // windows committed since the last checkpoint
   std::optional<LastError> last_error;

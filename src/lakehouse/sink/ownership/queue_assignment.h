@@ -29,8 +29,8 @@ class ClaimOrder {
     ~Ticket() {
       if (claims_ != nullptr) claims_->tickets_.erase(ticket_);
     }
-    // Returns how many queues took a ticket before this one, and are still held or being claimed by this
-    // node.
+    // Returns how many queues this node began to claim before this ticket's queue, and still holds or is
+    // claiming.
     std::size_t ahead() const { return claims_ == nullptr ? 0 : claims_->before(ticket_); }
 
    private:
@@ -52,15 +52,18 @@ class ClaimOrder {
 // Returns how many of a sink's queues one node should hold: ceil(queues / max(nodes, 1)).
 std::size_t fair_share(std::size_t queues, std::size_t nodes);
 
-// Inputs of claim_at_us(), which returns when a task may claim a free lease. A node waits longer the more
-// queues it has, and a whole TTL more if it has its share, so that the least loaded node claims first.
+// Inputs of claim_at_us(), which returns when this node may claim a queue's free lease. A node waits longer
+// the more queues it holds, and a whole lease TTL more if it already has its fair share of them, so that the
+// least loaded node claims first.
 struct ClaimTiming {
   std::int64_t found_free_us = 0;
   std::int64_t jitter_us = 0;
   std::int64_t lease_ttl_us = 0;
-  std::size_t node_load = 0;  // queues of all sinks that this node holds or began to claim earlier
-  std::size_t sink_load = 0;  // queues of this sink that this node holds or began to claim earlier
-  std::size_t share = 1;      // this node's fair share of the sink's queues
+  // How many queues, of all sinks, this node holds or began to claim before this queue.
+  std::size_t node_load = 0;
+  // How many queues of this sink this node holds or began to claim before this queue.
+  std::size_t sink_load = 0;
+  std::size_t share = 1;  // this node's fair share of the sink's queues
   // When this node last gave the queue up for another node to take. Ignored after two lease TTLs.
   std::optional<std::int64_t> handed_off_at_us;
 };

@@ -43,8 +43,8 @@ void BucketMonitor::set_unreachable(bool unreachable) {
   }
 }
 
-// Decides whether this node must give up its queues because only others reach the bucket. `instance` is a
-// node that has announced that it does; empty if there is none.
+// Decides whether this node must give up its queues because it cannot reach the bucket while another node
+// can. `instance` names a node that has announced that it reaches the bucket, or is empty if none has.
 void BucketMonitor::set_reachable_from(const std::string& instance) {
   const BucketFailures failures = sink_.board.failures();
   if (!unreachable_ || instance.empty() || instance == sink_.node.instance) {
@@ -53,8 +53,9 @@ void BucketMonitor::set_reachable_from(const std::string& instance) {
     failures_at_offer_ = failures.count;
   }
 
-  // This node gives up its queues only if a request to the bucket fails again after another node has
-  // succeeded. When an outage of the whole bucket ends, the other node may merely have noticed that first.
+  // Give up this node's queues only if one of its requests to the bucket has failed since it learned that
+  // another node reaches the bucket. Otherwise a general outage may just have ended, and the other node
+  // noticed first.
   const bool yielding = failures_at_offer_ && failures.count > *failures_at_offer_;
   if (yielding && !sink_.yielding)
     sink_.log.warn(

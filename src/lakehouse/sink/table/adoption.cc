@@ -22,8 +22,9 @@ Adoption::Adoption(QueueContext& context, Lease& lease, iceberg::SnapshotBuilder
 
 Task<std::optional<RunStop>> Adoption::read_windows() {
   const std::int64_t until = context_.now_us() + kAdoptionSliceUs;
-  // A window whose manifest has been read is added to the Iceberg table even if the time limit has passed, so
-  // that the manifest, which may be large, is not kept in memory until the next call.
+  // Add files to the Iceberg table until all are added or a limit of count or time is reached. A commit whose
+  // manifest has already been read is added regardless, so that the manifest, which may be large, does not
+  // stay in memory until the next call.
   while (
       (page_ && files_.window()) ||
       (!complete() && builder_.pending_files() < iceberg::kManifestFilesMax && context_.now_us() < until)) {
@@ -57,13 +58,13 @@ Task<std::optional<RunStop>> Adoption::read_page() {
   }
 
   if (files_.next_window() != 0) {
-    // A window's manifest is unreadable. The earlier windows are left out of the table too, because only that
-    // manifest could tell under which key prefix their manifests are.
+    // The manifest of a commit is unreadable, so its files are left out of the Iceberg table. So are those of
+    // earlier commits, because only that manifest could tell under which key prefix their manifests are.
     builder_.count_omitted_windows(files_.skip_windows());
   } else if (key == pointer_.inventory && !*text) {
-    // The stored list of live files is missing, as it is after a change to another bucket. The windows that
-    // it covered are left out of the table even if their manifests exist, because their objects may have
-    // erased records.
+    // The stored list of live files is missing, as it is after a change to another bucket. The commits that
+    // it covered are left out of the Iceberg table even if their manifests exist, because the files that
+    // those name may still contain records that have since been erased.
     builder_.count_omitted_windows(pointer_.maintained_k);
     files_ = LiveFiles(pointer_, pointer_.maintained_k);
   } else {

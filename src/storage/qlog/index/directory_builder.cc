@@ -156,8 +156,8 @@ bool DirectoryBuilder::maybe_build(Log& log) {
   next.swaps = swaps;
 
   auto done = build(log, next);
-  // A failed index build excludes the log from further builds, unless the cause may be a shutdown or a
-  // concurrent change of the log's files. `true` only means that a build was attempted.
+  // If the build has failed, no more indexes are built for this log, unless the cause may be a shutdown or a
+  // concurrent change of the log's files. The function returns true either way, because it attempted a build.
   if (done || !should_continue_() || log.swaps() != swaps) return true;
   failed_.insert(log.id());
   logs_.shared().log.warn("directory_build_failed", {{"log", log.id().value}, {"error", done.error().what}});

@@ -10,9 +10,9 @@ namespace queen::qlog {
 namespace detail {
 namespace {
 
-// Collects the records of a range of entries, for another replica's repair. If the result is marked `intact`,
-// the receiver writes padding for every record that the result lacks. Any sign that a record of the range may
-// be lost must therefore clear `intact`.
+// Collects the log records of a range of entries, with which another replica repairs its damaged copy.
+// Marking the result `intact` tells that replica that no other records existed, so it fills the rest of the
+// damage with padding. Any sign that a record of the range may be lost must therefore clear `intact`.
 class RangeReader {
  public:
   RangeReader(std::uint64_t first_seq, std::uint64_t last_seq, std::size_t page_bytes)
@@ -59,8 +59,8 @@ class RangeReader {
   RecordRange take() { return std::move(range_); }
 
  private:
-  // Ends a stretch of unreadable bytes, if there is one. It may have held the entries from `seq_` to
-  // `seq_after`; if any of those is wanted, the result is not `intact`.
+  // Handles the unreadable bytes, if any, that the scan has just passed. They may have held the entries
+  // `seq_` to `seq_after`; if any of those was requested, the result is marked as incomplete.
   void end_loss(std::uint64_t seq_after) {
     if (std::exchange(lost_, false) && seq_ <= last_seq_ && seq_after >= first_seq_) range_.intact = false;
   }

@@ -32,7 +32,8 @@ class LogScrubber final : public LogScrub {
     std::unique_ptr<FileScanner> scanner;
     std::uint64_t dropped = 0;        // how many bytes of the file the scrub has evicted from the page cache
     std::uint64_t index_records = 0;  // message records read so far, which the file's index must also have
-    // Sum of the hashes of the index records that the scanned messages should have.
+    // Sum of the hashes of the index entries that the records read so far should have, for comparison with
+    // the file's index.
     std::uint64_t index_sum = 0;
   };
 
@@ -98,7 +99,8 @@ bool LogScrubber::open_next() {
       continue;
     }
 
-    // Skip a rewritten file that awaits its rename: the path still refers to the longer, old version.
+    // Reclamation may have written a shorter copy of this file but not yet renamed it into place. The path
+    // then still opens the old, longer file, so skip it.
     const bool rewritten = target.file.generation > 0;
     if (rewritten && (*file)->size().value_or(0) > target.file.bytes) continue;
     reading_.emplace(Reading{.target = target, .file = std::move(*file), .scanner = nullptr});

@@ -136,8 +136,9 @@ class TableWriter {
       table_->erase(row.key);
   }
 
-  // Adjusts the row count that the file records for the table just written, by the net number of rows added.
-  // Storing LMDB's own count instead would hide a lost row.
+  // Updates the row count that the checkpoint file stores for the table just written, by the net number of
+  // rows added. Verification compares it with LMDB's own count to detect lost rows, so it must not be copied
+  // from that.
   void finish() {
     if (!table_) return;
     const std::uint64_t rows = table_->size().rows;
@@ -207,8 +208,8 @@ void write_to_journal(LmdbTxn& txn, const Delta& delta) {
 struct FoldProgress {
   std::vector<RunPosition> unapplied;
   std::uint64_t end_block = 0;
-  // How many more bytes checkpoints may write before each of them must also do a share of the fold, which
-  // moves the journal into the tables.
+  // How many more bytes checkpoints may write before each of them must first move a part of the journal's
+  // rows into the LMDB tables, so that the journal stays bounded.
   std::uint64_t headroom_bytes = 0;
   bool done = false;
 
@@ -314,8 +315,8 @@ VerifyProgress verify_table_rows(LmdbTxn& txn, const ScanPosition& from, std::si
 VerifyProgress verify_journal_blocks(LmdbTxn& txn, std::uint64_t below, std::size_t blocks_max) {
   const JournalRuns runs = read_runs(txn);
   const std::uint64_t first = runs.first_block();
-  // The position to resume at may lie past the journal's end, because block numbers restart when the
-  // checkpoint file is rewritten.
+  // Verification resumes with the journal blocks numbered below `below`. Limit that to the journal's end,
+  // because block numbers restart if the checkpoint file was rewritten since the last call.
   below = std::min(below, runs.end_block());
   LmdbTable journal(txn, kJournalTable);
   VerifyProgress out;
@@ -371,17 +372,17 @@ Status LmdbCheckpoint::write(const Delta& delta) {
   return file_.write(delta.bytes(), [&](LmdbTxn& txn) { write_to_journal(txn, delta); });
 }
 
-// Advances the fold, which moves the journal into the tables, so that the journal stays bounded if
-// checkpoints arrive faster than fold() is called. A fold touches about three times the bytes that it moves:
-// to read them, to write the tables and to drop them.
+// Before a checkpoint of `delta_bytes`, does a proportional part of the running fold, which moves the
+// journal's rows into the LMDB tables. This bounds the journal if checkpoints arrive faster than fold() is
+// called. A fold touches each byte about three times: to read it, to write it to a table and to drop it.
 Status LmdbCheckpoint::keep_fold_ahead(std::uint64_t delta_bytes) {
   if (!fold_) return {};
   fold_->headroom_bytes -= std::min(fold_->headroom_bytes, delta_bytes);
   if (fold_->headroom_bytes > 0) return {};
   for (std::uint64_t bytes = 0; fold_ && bytes < 8 * delta_bytes; bytes += limits_.step_bytes) {
     const auto stepped = fold(Fold::if_due);
-    // If the volume is too full to move the journal into the tables, still try the checkpoint. Its rows may
-    // fit, and log files can be freed only after a checkpoint.
+    // If the volume is too full to move the journal's rows into the LMDB tables, return success so that the
+    // checkpoint is still attempted. It may fit, and log files can be freed only after a checkpoint.
     if (!stepped) return stepped.error().code == Errc::full ? Status() : Status(stepped.error());
   }
   return {};

@@ -22,9 +22,9 @@ std::vector<Bytes> keys_with_owner(const AnyTable& table, const View& view, Byte
         found.emplace_back(key);
         return found.size() < limit;
       }
-      // This key belongs to another tenant, queue or partition than `owner`, and `head` is its fields before
-      // the one that names it. Seek to the rows of `owner` with this head or, if the scan is already past
-      // them, to the next head.
+      // A key is `head`, then the tenant, queue or partition that owns the row, then other fields. This row's
+      // owner is not the wanted one, so skip ahead: to `head` + `owner` if that sorts later, and otherwise
+      // past all keys that begin with `head`.
       next = rest < owner ? Bytes(head).append(owner) : detail::prefix_successor(head).value_or(Bytes());
       return false;
     });

@@ -70,10 +70,10 @@ class TypedTables : public View {
   void set_index_step(std::size_t visits);
   // Returns whether some derived indexes have yet to be built or freed by continue_indexing().
   bool indexing() const;
-  // Does one bounded step (see index_step()) of building incomplete indexes of poppable partitions and
-  // backlog counts. Changes no row. Returns true if it has completed a queue that has a maxSize. The caller
-  // must then let all planned log entries be applied, because the planner may hold an incomplete copy of the
-  // counts until then.
+  // Does a bounded amount of work (see index_step()) on the unfinished indexes of poppable partitions and
+  // counts of backlog. Changes no row. Returns true if it has finished those of a queue with a backlog limit
+  // (maxSize). The caller must then pause planning until all planned log entries are applied, because the
+  // planner may hold a copy of the unfinished counts until then.
   bool continue_indexing();
 
   // Prefetches up to kPrefetchedMax partitions, with their first cursors and last appends, into the CPU
@@ -102,13 +102,14 @@ class TypedTables : public View {
   };
   std::vector<ReadyChange>& take_ready_changes();
 
-  // Loads checkpoint rows of one table (partitions, cursors, appends or counters) in two parts. This call
-  // decodes one or more rows, and is thread-safe. The function that it returns borrows `rows` and adds them
-  // to the store. Such functions must be called in the order of tables and keys, but may run while another
-  // thread loads a table of encoded rows. Their errors: corrupt (names the keyspace, key and cause).
+  // Decodes one or more checkpoint rows of one table (partitions, cursors, appends or counters), and returns
+  // a function that adds them to the store. Decoding is thread-safe. The returned functions borrow `rows` and
+  // must be called in the order of tables and keys; another thread may meanwhile load a table that is kept as
+  // bytes. Their errors: corrupt (names the keyspace, key and cause).
   UniqueFunction<Status()> decode_typed(std::span<const DeltaRow> rows);
 
-  // Compares every derived index and count with the rows. Returns a line for each that differs.
+  // Checks the store's in-memory indexes and counts against the rows from which they are derived. Returns a
+  // line of text for each mismatch.
   std::vector<std::string> check_indexes() const;
 
  protected:
@@ -132,10 +133,10 @@ class TypedTables : public View {
   // Estimates the number and encoded size of the partitions, cursors, appends and counters that have changed
   // since the last checkpoint began.
   TableSize typed_changes() const;
-  // Starts a checkpoint: the changed rows will be encoded, as they are now, into `out`, which must stay in
-  // place until collect_typed() returns false. Until then a write to a partition first adds it to `out`, so
-  // `out` is guarded by the write lock. A row that fails its checksum is added with a wrong one, which fails
-  // the checkpoint.
+  // Starts a checkpoint of the changed rows, which collect_typed() then encodes into `out` as they are now.
+  // Until it returns false, `out` must stay in place and is guarded by the write lock, because a write first
+  // saves its partition's old state there. A corrupt row is given a wrong checksum, which fails the
+  // checkpoint.
   void begin_typed_delta(Delta& out);
   // Encodes about `rows` more changed rows for the checkpoint in progress. Returns whether some are left.
   bool collect_typed(std::size_t rows);

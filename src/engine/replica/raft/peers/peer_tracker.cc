@@ -135,8 +135,8 @@ void PeerTracker::on_membership() {
 bool PeerTracker::is_from_predecessor(NodeId from, const PeerMessage& message) const {
   const auto* raft = std::get_if<RaftMessage>(&message.body);
   if (raft == nullptr || raft->kind != RaftMessage::Kind::append_response || raft->reject) return false;
-  // Do not discard a response from a later term, although its index is 0: Raft needs it to make this leader
-  // step down.
+  // A response from a later term has index 0, but must not be discarded as coming from a former member with
+  // the same id: Raft needs it to make this leader step down.
   if (raft->term > context_.consensus->status().term) return false;
   return raft->index < added(from).value;
 }
@@ -238,9 +238,9 @@ EntryIndex PeerTracker::purge_floor() const {
   const EntryIndex keep_above{status.last.value - std::min(status.last.value, context_.settings.log_keep)};
   EntryIndex floor = status.commit;
 
-  // Keep the log entries that each member lacks. Keep only the last `log_keep` entries for a member that has
-  // made no progress for `purge_hold_us`. While a voter is short of disk space, a learner also gets only that
-  // many, or none if it is making no progress.
+  // For each member, keep the log entries that it still lacks, but at most the last `log_keep` if it has made
+  // no progress for `purge_hold_us`. While a voter is short of disk space, that limit also applies to every
+  // learner, and nothing is kept for a learner that has stalled.
   for (const auto& [id, peer] : peers_) {
     const bool learner = !context_.membership().is_voter(id);
     const bool urgent = learner && context_.voter_lacks_space;

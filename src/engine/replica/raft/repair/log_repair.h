@@ -55,8 +55,8 @@ class LogRepair {
     std::function<std::uint64_t(EntryIndex)> term_at;  // returns the term of an applied entry
     std::function<Membership()> membership;
     TailReader tail;
-    // Returns a number that changes when the replica restarts or writes entries (TailResponse::version), or 0
-    // if requests for the end of its log must not be answered now.
+    // Returns a number that changes whenever the replica restarts or writes entries, so that a peer which
+    // reads the end of its log can detect a change. Returns 0 if such reads must not be answered now.
     std::function<std::uint64_t()> tail_version;
   };
   // The dependencies of a LogRepair, which must outlive it.

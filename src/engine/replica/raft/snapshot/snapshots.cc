@@ -165,7 +165,7 @@ class SnapshotReceiver {
     std::uint32_t idle_ticks = 0;    // ticks since a new chunk last arrived
     std::uint32_t waited_ticks = 0;  // ticks since a chunk last arrived or a request was repeated
     std::uint32_t retry_ticks = 0;   // ticks to wait before the request for a chunk is repeated
-    // The time at which the last chunk request that the download's rate limit has delayed will be sent.
+    // When the download's rate limit lets the most recently scheduled chunk request be sent. Monotonic time.
     std::int64_t paced_until_us = 0;
     Done done;
   };
