@@ -114,12 +114,12 @@ Status IdIndex::add_to_filter(const IdRun& run) {
 
 Status IdIndex::maintain() {
   if (damaged_.exchange(false)) chain_.clear();
-  const Status compacted = checked(chain_.compact());
+  const Status merged = checked(chain_.merge_files());
   publish_runs();
   // Resize the Bloom filter even if merging the index files has failed, perhaps for lack of space. The filter
   // matters more than the merge.
   const Status fitted = checked(fit_filter());
-  return compacted ? fitted : compacted;
+  return merged ? fitted : merged;
 }
 
 Status IdIndex::fit_filter() {

@@ -155,7 +155,7 @@ Status RunChain::spill(SortBuffer& entries, const RunInfo& info, IdRuns& parts) 
   return {};
 }
 
-Status RunChain::compact() {
+Status RunChain::merge_files() {
   if (runs_.empty()) return {};
   const IdCutoffs cutoffs = id_cutoffs(context_);
   for (;;) {

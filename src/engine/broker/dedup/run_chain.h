@@ -41,7 +41,7 @@ class RunChain {
   // time `until`. A checkpoint must already include all of these messages.
   Status extend(std::int64_t until);
   // Merges index files, and drops the transaction ids that no queue needs any more.
-  Status compact();
+  Status merge_files();
   void clear();
 
   const IdRuns& runs() const { return runs_; }  // the index files, oldest first
