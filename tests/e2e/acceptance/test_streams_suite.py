@@ -174,7 +174,7 @@ async def test_sliding_windows_overlap(client, broker, queue, other):
 
 @with_client()
 async def test_cron_windows_align_to_utc(client, broker, queue, other):
-    with pytest.raises(ValueError, match="requires every="):
+    with pytest.raises(ValueError, match="every must be one of"):
         Stream.from_(client.queue(queue)).windowCron(every="fortnight")
     at = datetime.datetime(2026, 1, 7, 13, 45, 30, tzinfo=datetime.UTC)
     for every, start in (
