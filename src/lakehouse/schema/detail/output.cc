@@ -30,9 +30,9 @@ Decoded Output::finish(bool complete) {
 }
 
 bool Output::accepts(std::string_view string) {
-  constexpr std::size_t kEscapeBytesMax = 6, kPieceBytes = 4096;
+  constexpr std::size_t kBytesPerEscapeMax = 6, kPieceBytes = 4096;
   if (!has_room(string.size()) || !is_utf8(string)) return false;
-  if (size() + string.size() * kEscapeBytesMax <= bytes_max_) return true;
+  if (size() + string.size() * kBytesPerEscapeMax <= bytes_max_) return true;
   std::size_t bytes = 0;  // measured first, or escapes could take six times the limit
   for (std::size_t at = 0; at < string.size(); at += kPieceBytes)
     bytes += json_string(string.substr(at, kPieceBytes)).size() - 2;
