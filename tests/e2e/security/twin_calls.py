@@ -8,9 +8,11 @@ import typing
 
 from tokens import bearer
 
-# Fields whose values differ between two brokers with the same history.
+# Fields whose values differ between two brokers with the same history. `segments` counts log files, which
+# background work seals at times of its own, as after an erasure in any queue.
 VOLATILE = re.compile(
-    r"(?i)version|token|expect|partition_?id|next|now_ms|txnHash|.*(age|idle)Seconds|statsAge|waitingFor|lake|metadata(-location)?"
+    r"(?i)version|token|expect|partition_?id|next|now_ms|txnHash|.*(age|idle)Seconds|statsAge|waitingFor|lake"
+    r"|metadata(-location)?|segments"
 )
 IDS_AND_TIMES = re.compile(r"\w{8}(-\w{4}){3}-\w{12}|\d{4}-\d\d-\d\dT[\d:.]+|\be:\w+:|(?<=[iI]d \\\")\d+")
 
