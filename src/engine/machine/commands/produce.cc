@@ -8,6 +8,7 @@
 
 #include "machine/model/producer_id.h"
 #include "machine/plan/backlog_limit.h"
+#include "machine/plan/prefetch.h"
 #include "machine/plan/producers.h"
 #include "machine/plan/tentative_cycle.h"
 #include "store/schema/scratch.h"
@@ -307,12 +308,15 @@ class ProducePlanner {
   KafkaOutcome append(const ProduceBatch& batch, std::uint64_t records) {
     const store::Queue& queue = *cycle_.view.find_queue(command_.tenant, batch.topic);
     std::int64_t offset = -1;
-    for (const PushBatch& part : batch.push.batches)
+    for (std::size_t i = 0; i < batch.push.batches.size(); ++i) {
+      prefetch_ahead(cycle_, command_.tenant, batch.push, i);
+      const PushBatch& part = batch.push.batches[i];
       offset = append_unchecked(cycle_, command_, queue,
                                 {.partition = part.partition,
                                  .hashes = part.hashes,
                                  .payload = stored_payload(part),
                                  .times = part.times});
+    }
     count_appended(out_.appended, batch.topic, records);
     return {.offset = batch.keyed ? -1 : offset};
   }

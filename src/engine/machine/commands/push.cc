@@ -36,6 +36,7 @@
 #include "base/table_hash.h"
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/prefetch.h"
 #include "machine/plan/time_index.h"
 #include "store/typed/lookups.h"
 
@@ -328,11 +329,13 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
   PushOutcome out;
   out.batches.resize(push.batches.size());
   const std::size_t first_effect = cycle.entry.effects.size();
-  for (std::size_t i = 0; i < push.batches.size(); ++i)
+  for (std::size_t i = 0; i < push.batches.size(); ++i) {
+    prefetch_ahead(cycle, command.tenant, push, i);
     plan_batch(
         cycle,
         {.command = command, .batch = push.batches[i], .ordinal = i, .queue = resolve(push.batches[i])},
         push.batch_bytes_max, out.batches[i]);
+  }
   release_dropped_bytes(push, out, std::span(cycle.entry.effects).subspan(first_effect));
   return out;
 }

@@ -54,6 +54,8 @@ enum class CycleMode : std::uint8_t { final, tentative };
 
 struct Cycle {
   View& view;
+  // The rows of the applied entries, for prefetching only. Plans read `view`, which has the planned rows too.
+  const store::Store& store;
   const Bounds& bounds;
   std::int64_t now = 0;
   EntryIndex index;

@@ -345,7 +345,7 @@ struct Planner::State {
   // Plans one command atomically and, if it has effects, adds it to the entry.
   Outcome plan_command(Cycle& cycle, const Command& command, EntryLimits& limits) {
     INVARIANT(!cycle.rejection, "the previous command left the rejection: {}", cycle.rejection->error);
-    prefetch_for(command, store, cycle);
+    prefetch_for(command, cycle);
     if (const PushCommand* pushed = client_push_of(command))
       if (auto error = check_push(cycle, command, *pushed))
         return {.code = ErrorCode::too_large, .error = std::move(*error), .body = {}};
@@ -433,6 +433,7 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
   Cycle cycle{.view = view,
+              .store = state_->store,
               .bounds = state_->bounds,
               .now = entry.now_us,
               .index = index,

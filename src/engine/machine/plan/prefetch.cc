@@ -15,33 +15,6 @@ struct Prefetcher {
   const store::Store& store;
   const Cycle& cycle;
 
-  // Prefetches the partitions of a push. All are assumed to be in the queue of the first batch, because most
-  // pushes have only one queue.
-  void operator()(const PushCommand& push) const {
-    if (push.batches.size() < 2) return;
-    const store::Queue* queue = store.find_queue(tenant, push.batches.front().queue);
-    if (queue == nullptr) return;
-
-    const auto batches = std::span(push.batches).first(std::min(push.batches.size(), kPrefetchedMax));
-    // Prefetch the push's batches too: another core has written them, so they are not in this core's cache.
-    prefetch_bytes(batches.data(), batches.size_bytes());
-    SmallVector<std::string_view, kPrefetchedMax> names;
-    for (const PushBatch& batch : batches) {
-      __builtin_prefetch(batch.partition.data());
-      __builtin_prefetch(batch.hashes.data());
-      names.push_back(batch.partition);
-    }
-
-    PrefetchedPids pids(names.size());
-    store.guess_pids(queue->id, names, pids);
-    for (std::size_t i = 0; i < batches.size(); ++i) cycle.dedup.prefetch(pids[i], batches[i].hashes);
-    store.prefetch(pids);
-  }
-
-  void operator()(const ProduceCommand& produce) const {
-    if (!produce.batches.empty()) (*this)(produce.batches.front().push);
-  }
-
   void operator()(const PopCommand& pop) const {
     if (pop.partitions_max < 2 && !pop.autopilot_partitions) return;
     const store::Group* group = store::group_of(store, tenant, pop.queue, pop.group);
@@ -77,8 +50,32 @@ struct Prefetcher {
 
 }  // namespace
 
-void prefetch_for(const Command& command, const store::Store& store, const Cycle& cycle) {
-  std::visit(Prefetcher{command.tenant, store, cycle}, command.body);
+void prefetch_for(const Command& command, const Cycle& cycle) {
+  std::visit(Prefetcher{command.tenant, cycle.store, cycle}, command.body);
+}
+
+void prefetch_ahead(const Cycle& cycle, std::string_view tenant, const PushCommand& push, std::size_t next) {
+  const std::size_t left = push.batches.size() - next;
+  if (next % kPrefetchedMax != 0 || left < 2) return;
+
+  // The batches are assumed to be for one queue, because most pushes have only one.
+  const auto batches = std::span(push.batches).subspan(next, std::min(left, kPrefetchedMax));
+  const store::Queue* queue = cycle.store.find_queue(tenant, batches.front().queue);
+  if (queue == nullptr) return;
+
+  // Prefetch the push's batches too: another core has written them, so they are not in this core's cache.
+  prefetch_bytes(batches.data(), batches.size_bytes());
+  SmallVector<std::string_view, kPrefetchedMax> names;
+  for (const PushBatch& batch : batches) {
+    __builtin_prefetch(batch.partition.data());
+    __builtin_prefetch(batch.hashes.data());
+    names.push_back(batch.partition);
+  }
+
+  PrefetchedPids pids(names.size());
+  cycle.store.guess_pids(queue->id, names, pids);
+  for (std::size_t i = 0; i < batches.size(); ++i) cycle.dedup.prefetch(pids[i], batches[i].hashes);
+  cycle.store.prefetch(pids);
 }
 
 }  // namespace queen::machine::detail

@@ -17,6 +17,7 @@ class TentativeCycle {
         rows_(parent.view),
         log_(parent.log),
         cycle_{.view = rows_,
+               .store = parent.store,
                .bounds = parent.bounds,
                .now = parent.now,
                .index = parent.index,
