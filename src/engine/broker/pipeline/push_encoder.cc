@@ -172,6 +172,25 @@ class PushEncoder {
   Uuid::Text id_text_{};
 };
 
+// A log entry keeps alive the buffers that its appends refer to, but only the stored bytes count as its
+// memory. Compression leaves unused bytes in two buffers: the original frames of the compressed batches in
+// the push's buffer, and the spare room in the compressor's output. The output is always replaced. The push's
+// buffer is replaced only if a significant part of it is unused, because that takes a copy of every batch.
+void release_compressed_frames(std::span<machine::PushBatch> batches) {
+  constexpr std::size_t kUsedPerUnusedMin = 8;
+  std::size_t used = 0, unused = 0;
+  for (const machine::PushBatch& batch : batches) {
+    used += batch.hashes.size();
+    (batch.stored->compressed ? unused : used) += batch.frames.size();
+  }
+  if (used < unused * kUsedPerUnusedMin) return repack_for_entry(batches);
+
+  std::vector<SharedBytes*> compressed;
+  for (machine::PushBatch& batch : batches)
+    if (batch.stored->compressed) compressed.push_back(&batch.stored->bytes);
+  repack(compressed);
+}
+
 void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions& options) {
   std::size_t room = 0;
   for (const machine::PushBatch& batch : batches)
@@ -186,10 +205,8 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
                                           .raw_bytes = static_cast<std::uint32_t>(batch.frames.size())};
   }
 
-  // If any batch was compressed, copy the batches to a new buffer, so that the one with the uncompressed
-  // messages can be freed. The log entry would otherwise keep it alive, although only the compressed size
-  // counts as the entry's memory.
-  if (buffer.rest().size() < room) repack_for_entry(batches);
+  const bool any_compressed = buffer.rest().size() < room;
+  if (any_compressed) release_compressed_frames(batches);
 }
 
 }  // namespace

@@ -122,6 +122,51 @@ TEST(PushPrepare, SplitsOnlyThePartitionsThatReachTheSize) {
   EXPECT_EQ(batches, (std::vector<std::uint32_t>{0, 1, 0, 2, 2, 1, 3}));
 }
 
+// Encodes one message of 2,000 compressible bytes, followed by `small` messages that are too small to be
+// compressed. Each message has a partition of its own.
+machine::PushCommand encode_large_and_small(std::size_t small) {
+  const std::string large(2000, '1'), little(100, '2');
+  std::vector<std::string> keys;
+  for (std::size_t i = 0; i <= small; ++i) keys.push_back(std::to_string(i));
+  std::vector<broker::PushItem> items;
+  for (const std::string& key : keys)
+    items.push_back({"q", key, items.empty() ? large : little, false, {}, {}, {}});
+
+  SeededRandom random(11);
+  qlog::CompressorPool compressors;
+  return broker::encode_push(items, {.random = random, .compressors = compressors}).command;
+}
+
+TEST(PushPrepare, KeepsTheBufferIfLittleOfItWasCompressed) {
+  const machine::PushCommand push = encode_large_and_small(1000);
+
+  const machine::PushBatch& large = push.batches.front();
+  ASSERT_TRUE(large.stored->compressed);
+  const auto frames = qlog::decompress_payload(large.stored->bytes);
+  ASSERT_TRUE(frames);
+  EXPECT_EQ(*frames, large.frames.view());
+
+  for (const machine::PushBatch& batch : std::span(push.batches).subspan(1))
+    ASSERT_TRUE(batch.stored->bytes.data() == batch.frames.data());
+}
+
+// The log entry refers to `hashes` and `stored`, which must not keep the uncompressed frames alive.
+TEST(PushPrepare, ReplacesTheBufferIfMuchOfItWasCompressed) {
+  const machine::PushCommand push = encode_large_and_small(20);
+  ASSERT_TRUE(push.batches.front().stored->compressed);
+
+  const char* const begin = push.batches.front().queue.data();
+  const char* const end = push.batches.back().frames.data() + push.batches.back().frames.size();
+  const auto in_buffer = [&](const SharedBytes& bytes) {
+    return std::less_equal{}(begin, bytes.data()) && std::less{}(bytes.data(), end);
+  };
+  for (const machine::PushBatch& batch : push.batches) {
+    EXPECT_TRUE(in_buffer(batch.frames));
+    EXPECT_FALSE(in_buffer(batch.hashes));
+    EXPECT_FALSE(in_buffer(batch.stored->bytes));
+  }
+}
+
 // Readers sort messages of one millisecond by their ids.
 TEST(PushPrepare, GeneratesIdsInTheOrderOfItemsAndOfTime) {
   std::string text = R"({"items":[)";
