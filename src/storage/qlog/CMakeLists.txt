@@ -14,6 +14,7 @@ queen_add_module(qlog
   index/index_file.cc
   read/damage.cc
   read/entry_read.cc
+  read/file_order.cc
   read/log_cursor.cc
   read/log_read.cc
   read/read.cc
@@ -50,6 +51,7 @@ if(BUILD_TESTING)
     tests/directory_test.cc
     tests/directory_verify_test.cc
     tests/entry_read_test.cc
+    tests/file_order_test.cc
     tests/idle_test.cc
     tests/index_test.cc
     tests/layout_test.cc

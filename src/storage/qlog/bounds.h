@@ -11,7 +11,7 @@ namespace queen::qlog {
 struct Bounds {
   // How many index records a read copies while it holds the log's mutex. It takes the mutex again for more.
   Bound<std::size_t> read_records{32, AtLeast{1}};
-  // How many index records QueueLogs::locate() copies while it holds the log's mutex.
+  // How many index records a lookup copies while it holds the log's mutex.
   Bound<std::size_t> lookup_records{256, AtLeast{1}};
   // How many bytes of records one response to a repair request holds, plus the rest of the last entry. The
   // replica that is being repaired then asks for the next page.

@@ -155,6 +155,13 @@ struct RecordRun {
   std::size_t next = 0;
 };
 
+// The records of one partition in one file, in offset order.
+struct RecordsInFile {
+  std::vector<IndexRecord> records;
+  // The file has no partition between that one and this one. Nullopt if it has no higher partition id at all.
+  std::optional<Pid> next_pid;
+};
+
 // The argument of publish(): describes a completed write that is to become visible to readers.
 struct Written {
   std::span<const IndexRecord> index;  // the message records written, with positions relative to the write
@@ -229,6 +236,9 @@ class Log {
   // Returns the next records that match `query`, continuing after `last`, the previous result of find() or
   // find_next() for the same partition.
   Result<RecordRun> find_next(const RecordRun& last, const IndexQuery& query, std::size_t records_max);
+  // Returns the first `records_max` records that match `query` in one file, or none if the file is gone.
+  // Errors: as for find().
+  Result<RecordsInFile> find_in(std::uint32_t file_id, const IndexQuery& query, std::size_t records_max);
   // Returns the first file that may hold a record with an entry index of `seq` or above, ignoring everything
   // before byte `position` of file `file_id`. The result can be the active file, with its current length.
   std::optional<SealedFile> file_from(std::uint64_t seq, std::uint32_t file_id, std::uint64_t position) const;

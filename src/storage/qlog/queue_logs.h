@@ -27,6 +27,7 @@
 #include "disk/disk.h"
 #include "qlog/bounds.h"
 #include "qlog/format/record.h"
+#include "qlog/read/file_order.h"
 #include "qlog/verify/scrub.h"
 
 namespace queen::qlog {
@@ -45,6 +46,8 @@ struct Layout {
   LogId of_queue(std::string_view tenant, std::string_view queue) const;
   // Returns the log of a partition. `queue_id` is the result of queue_id().
   LogId of_partition(LogId queue_id, Pid pid) const;
+  // Returns every log that of_partition() can return for the queue.
+  std::vector<LogId> all_of(LogId queue_id) const;
   // Returns the hash that identifies a queue: xxh3_64(tenant, 0x1F, queue), with 0 mapped to 1. It does not
   // depend on the number of logs.
   static LogId queue_id(std::string_view tenant, std::string_view queue);
@@ -317,6 +320,13 @@ class QueueLogs {
   // if there are none within the limits. Errors: corrupt (the first record is damaged; later damage only ends
   // the batch early), unavailable.
   virtual Result<ReadBatch> read(LogId log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits) = 0;
+
+  // These read a log's next message records in file order, from one file; see read/file_order.h. The scan
+  // returns those of all partitions, and the lookup those of the partitions that `next_partitions` lists.
+  // Errors: corrupt (lookup only: the oldest wanted record, or the index, is damaged), busy, unavailable.
+  virtual Result<FileOrderRead> scan_in_file_order(const FileOrderRequest& request) = 0;
+  virtual Result<FileOrderRead> look_up_in_file_order(const FileOrderRequest& request,
+                                                      NextPartitions next_partitions) = 0;
 
   // Returns up to `appends_max` appends of `pid` that end above `from_offset`, in order, including those not
   // yet applied. Reads only indexes. Errors: corrupt, unavailable (an index could not be loaded or rebuilt).

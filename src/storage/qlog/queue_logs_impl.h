@@ -46,6 +46,9 @@ class QueueLogsImpl final : public QueueLogs {
   Result<std::vector<StoredEntry>> read_entries(EntryIndex first, EntryIndex last,
                                                 std::uint64_t bytes_max) override;
   Result<ReadBatch> read(LogId log, Pid pid, std::uint64_t from_offset, const ReadLimits& limits) override;
+  Result<FileOrderRead> scan_in_file_order(const FileOrderRequest& request) override;
+  Result<FileOrderRead> look_up_in_file_order(const FileOrderRequest& request,
+                                              NextPartitions next_partitions) override;
   Result<std::vector<AppendInfo>> locate(LogId log, Pid pid, std::uint64_t from_offset,
                                          std::size_t appends_max) override;
   Result<std::uint64_t> offset_for_timestamp(LogId log, Pid pid, std::uint64_t from_offset,

@@ -44,6 +44,13 @@ LogId Layout::of_partition(LogId queue_id, Pid pid) const {
   return {never_zero(xxh3_64({key, sizeof key}))};
 }
 
+std::vector<LogId> Layout::all_of(LogId queue_id) const {
+  std::vector<LogId> logs;
+  for (std::uint64_t lane = 0; lane < (shards > 0 ? 1 : lanes); ++lane)
+    logs.push_back(of_partition(queue_id, Pid{lane}));
+  return logs;
+}
+
 namespace detail {
 namespace {
 

@@ -84,25 +84,34 @@ bool read_frame(ByteReader& frames, MessageFrame& frame) {
   return frames.ok() && decode_frame(bytes, frame);
 }
 
-Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count) {
-  std::vector<MessageFrame> frames;
+namespace {
+
+// Appends the `count` frames of `payload` to `frames`.
+Status append_frames(std::vector<MessageFrame>& frames, BytesView payload, std::uint32_t count) {
   // `count` is untrusted, so bound the allocation by the payload size.
   frames.reserve(std::min<std::size_t>(count, payload.size() / kFrameBytesMin));
   ByteReader reader(payload);
-  for (std::uint32_t i = 0; i < count; ++i) {
-    MessageFrame frame;
-    if (!read_frame(reader, frame))
+  for (std::uint32_t i = 0; i < count; ++i)
+    if (!read_frame(reader, frames.emplace_back()))
       return Error{Errc::corrupt, fmt::format("message frame {} of {} is damaged", i, count)};
-    frames.push_back(frame);
-  }
+
   if (!reader.done())
     return Error{Errc::corrupt,
                  fmt::format("{} trailing bytes after {} message frames", reader.left(), count)};
+  return {};
+}
+
+}  // namespace
+
+Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count) {
+  std::vector<MessageFrame> frames;
+  if (Status decoded = append_frames(frames, payload, count); !decoded) return std::move(decoded).error();
   return frames;
 }
 
-Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted) {
-  DecodedMessages out;
+Status decode_messages(const Record& record, const MessageRange& wanted, DecodedMessages& out) {
+  out.frames.clear();
+  out.buffer.reset();
   BytesView payload = record.payload();
   if (record.batch || record.compressed) {
     auto raw = record.batch ? frames_of_batch(record, wanted) : decompress_payload(payload);
@@ -113,15 +122,19 @@ Result<DecodedMessages> decode_messages(const Record& record, const MessageRange
 
   if (record.batch) {
     for (ByteReader in(payload); in.ok() && !in.done();) read_frame(in, out.frames.emplace_back());
-    return out;
+    return {};
   }
 
-  auto frames = decode_frames(payload, record.count);
-  if (!frames) return frames.error();
-  out.frames = *std::move(frames);
+  if (Status decoded = append_frames(out.frames, payload, record.count); !decoded) return decoded;
   out.frames.resize(std::min<std::uint64_t>(wanted.end, record.count));
   const auto skipped = static_cast<std::ptrdiff_t>(std::min(wanted.first, out.frames.size()));
   out.frames.erase(out.frames.begin(), out.frames.begin() + skipped);
+  return {};
+}
+
+Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted) {
+  DecodedMessages out;
+  if (Status decoded = decode_messages(record, wanted, out); !decoded) return std::move(decoded).error();
   return out;
 }
 

@@ -177,6 +177,8 @@ struct DecodedMessages {
 // Decodes the messages of a record, whether they are stored plain, compressed or as a Kafka batch. Errors:
 // corrupt, also for damage outside `wanted`.
 Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted = {});
+// The same, but it reuses the memory of `out.frames`, for a caller that decodes many small records.
+Status decode_messages(const Record& record, const MessageRange& wanted, DecodedMessages& out);
 
 // Compresses payloads with zstd, reusing one context between calls. Not thread-safe.
 class PayloadCompressor {

@@ -94,6 +94,30 @@ Result<RecordRun> Log::find_next(const RecordRun& last, const IndexQuery& query,
   return find(query, records_max);
 }
 
+Result<RecordsInFile> Log::find_in(std::uint32_t file_id, const IndexQuery& query, std::size_t records_max) {
+  std::shared_ptr<const SealedFiles> sealed;
+  {
+    const MutexLock guard(mutex_);
+    if (file_id == active_.id)
+      return RecordsInFile{.records = active_.index.find(query, records_max).records,
+                           .next_pid = Pid{query.pid + 1}};
+    sealed = sealed_;
+  }
+
+  const auto file = std::ranges::lower_bound(*sealed, file_id, {}, &SealedFile::id);
+  if (file == sealed->end() || file->id != file_id) return RecordsInFile{};
+  const auto loaded = load_index(*file);
+  if (!loaded) return loaded.error();
+
+  const SealedIndex& index = **loaded;
+  IndexResult found = index.find(query, records_max);
+  const std::size_t higher = index.partition_point(
+      found.next, index.count(), [&](const IndexRecord& record) { return record.pid <= query.pid; });
+  RecordsInFile out{.records = std::move(found.records), .next_pid = std::nullopt};
+  if (higher < index.count()) out.next_pid = Pid{index.at(higher).pid};
+  return out;
+}
+
 Result<std::shared_ptr<const SealedIndex>> Log::load_index(const SealedFile& file) {
   const FileKey key = key_of(file);
   const std::string path = index_path(shared_.options.directory, id_, file.id);

@@ -37,6 +37,8 @@ struct TestMessages {
   std::uint64_t base = 0;
   std::vector<std::string> texts;
   std::optional<record_batch::Compression> batch = {};  // if set, they are a stored batch
+  std::optional<std::int64_t> created_at = {};          // if unset, the time of the entry
+  bool encrypted = false;                               // marks the texts as encrypted
 };
 struct TestEntry {
   std::uint64_t index = 0;
@@ -108,7 +110,7 @@ class TestGroup {
     std::set<LogId> touched(entry.touched.begin(), entry.touched.end());
     for (const auto& messages : entry.messages) {
       touched.insert(messages.log);
-      out.messages.push_back(records_of(messages, out.now_us));
+      out.messages.push_back(records_of(messages, messages.created_at.value_or(out.now_us)));
     }
     if (touched.empty()) touched.insert(kSystemLog);
     out.touched.assign(touched.begin(), touched.end());
@@ -134,6 +136,7 @@ class TestGroup {
       frame.message_id = message_uuid(messages.pid, messages.base + i);
       frame.transaction_id = id;
       frame.payload = messages.texts[i];
+      frame.encrypted = messages.encrypted;
       append_frame(frames, frame);
     }
     auto packed = PayloadCompressor().compress(frames, 1);
