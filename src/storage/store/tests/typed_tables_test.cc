@@ -447,8 +447,8 @@ TEST(TypedQueue, ASearchForWritesVisitsOnlyTheirBlocks) {
   write({19'000}, kLaterUs);
   EXPECT_THAT(store.check_indexes(), IsEmpty());
   EXPECT_EQ(visits(INT64_MIN), 20'000);
-  EXPECT_EQ(visits(kLaterUs), 128);
-  EXPECT_EQ(visits(2 * kLaterUs), 64);
+  EXPECT_EQ(visits(kLaterUs), 4) << "the three, and the first partition of the second block";
+  EXPECT_EQ(visits(2 * kLaterUs), 1);
   for (Pid pid{64}; pid.value < 128; ++pid.value) store.erase_partition(pid);
   EXPECT_EQ(visits(2 * kLaterUs), 0);
 }

@@ -149,8 +149,21 @@ std::optional<Pid> TypedTables::next_partition(QueueId queue, Pid from) const {
 
 std::optional<Pid> TypedTables::next_written(QueueId queue, Pid from, std::int64_t since_us) const {
   const QueueSlot* slot = typed_->rows.queue(queue);
-  const auto id = slot != nullptr ? slot->write_times.next(slot->pids, from, since_us) : std::nullopt;
-  return id ? std::optional(Pid{*id}) : std::nullopt;
+  const auto first = slot != nullptr ? slot->write_times.next(slot->pids, from, since_us) : std::nullopt;
+  if (!first) return std::nullopt;
+
+  // The rows of a block are adjacent in memory, so reading all their times costs as much as a few lookups.
+  constexpr std::uint64_t kBlockPids = detail::WriteTimes::kBlockPids;
+  const std::uint64_t block_end = (*first / kBlockPids + 1) * kBlockPids;
+  std::optional<std::uint64_t> found;
+  typed_->rows.partitions.scan(*first, [&](std::uint64_t id, const PartitionSlot& partition) {
+    if (id >= block_end) return false;
+    if (partition.row.last_write_at >= since_us && partition.row.queue == queue) found = id;
+    return !found;
+  });
+
+  if (!found) found = slot->write_times.next(slot->pids, Pid{block_end}, since_us);
+  return found ? std::optional(Pid{*found}) : std::nullopt;
 }
 
 std::optional<Pid> TypedTables::next_pid(Pid from) const {

@@ -84,8 +84,8 @@ class TypedTables : public View {
   void guess_pids(QueueId queue, std::span<const std::string_view> names, std::span<Pid> pids) const;
 
   // Returns the queue's lowest partition id from `from` on that may have been written at or after `since_us`.
-  // Write times are kept to about a second and for blocks of 64 ids, so a recent write makes its whole block
-  // match.
+  // One call examines at most a block of 64 ids. If it finds no such write there, it returns the first id of
+  // the next block that has one.
   std::optional<Pid> next_written(QueueId queue, Pid from, std::int64_t since_us) const;
 
   // Returns the number of rows and the accounted memory of the table of partitions, cursors or appends, in

@@ -6,14 +6,16 @@
 
 namespace queen::store::detail {
 
-// Keeps the time of the latest write for each block of 64 partition ids, rounded to about a second. For
-// consecutive ids that takes less than a byte per partition, and most writes change nothing. The parameter
-// `pids` of the methods is always the set of the queue's partitions.
+// Keeps the time of the latest write for each block of 64 partition ids, rounded to an eighth of a second.
+// For consecutive ids that takes less than a byte per partition, and most writes change nothing. The
+// parameter `pids` of the methods is always the set of the queue's partitions.
 class WriteTimes {
  public:
-  // Rounds a time to about a second and negates it, because the underlying PidSchedule finds the entries up
+  static constexpr std::uint64_t kBlockPids = 64;
+
+  // Rounds a time and negates it, because the underlying PidSchedule finds the entries up
   // to a time, and this class needs those since a time.
-  static std::int64_t rank_of(std::int64_t us) { return -(us >> 20); }
+  static std::int64_t rank_of(std::int64_t us) { return -(us >> 17); }
 
   void note(Pid pid, std::int64_t at_us) {
     if (rank_of(at_us) < blocks_.due_us(block_of(pid.value)))
@@ -36,7 +38,6 @@ class WriteTimes {
   }
 
  private:
-  static constexpr std::uint64_t kBlockPids = 64;
   static Pid block_of(std::uint64_t pid) { return {pid / kBlockPids}; }
 
   PidSchedule blocks_;
