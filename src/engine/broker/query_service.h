@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "broker/response.h"
+#include "query/appends.h"
 #include "query/fetch.h"
 
 namespace queen::query {
@@ -22,6 +23,8 @@ struct ChangedEntry {
   std::optional<std::int64_t> since_us;
   std::string after;  // the opaque `next` token of the previous page; empty for the first page
   std::uint32_t limit = 1000;
+  // If set, each partition's first offset at or after this time, in µs, is looked up too.
+  std::optional<std::int64_t> locate_us = {};
 };
 struct ChangedPartition {
   std::string name;
@@ -30,6 +33,10 @@ struct ChangedPartition {
   std::uint64_t log_start = 0;
   std::int64_t last_write_at = 0;
   std::int64_t created_at = 0;
+  Pid pid = {};
+  // The first retained offset that is not older than ChangedEntry::locate_us, or the partition's end. Unset
+  // if that was not asked for, or the log cannot tell.
+  std::optional<std::uint64_t> located = {};
 };
 struct ChangedEntryResponse {
   std::string error;  // empty on success, otherwise UNKNOWN_TOPIC_OR_PARTITION or BAD_CURSOR
@@ -62,11 +69,15 @@ class QueryService {
   // as the sink. It never waits for the lake.
   virtual RequestResult<query::FetchResults> fetch(const std::string& tenant,
                                                    std::span<const query::FetchEntry> entries) = 0;
+  // Reads the next appends of a queue from the log, on the calling thread; see query::Reader::read_appends().
+  virtual RequestResult<query::AppendsRead> read_appends(const std::string& tenant,
+                                                         query::AppendsRequest request,
+                                                         query::VisitAppend visit) = 0;
   // Returns the access to messages that are only in the lake, through which a lake is attached and
   // configured. Null if the node cannot have a lake.
   virtual query::History* history() { return nullptr; }
   // For each queue in `entries`, returns a page of the partitions that were written since the given time.
-  // Reads memory only.
+  // Reads memory only, unless an entry has `locate_us`, which needs the log's indexes.
   virtual ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) = 0;
   // Returns the reader for KV rows, timers, streams, feature switches and quotas.
   virtual const query::StateReads& state() const = 0;

@@ -9,6 +9,7 @@ queen_add_module(query
   browse/traces.cc
   history/history.cc
   history/replay_order.cc
+  read/appends.cc
   read/base.cc
   read/base_block.cc
   read/cold_log.cc
@@ -38,6 +39,7 @@ target_link_libraries(queen_query
 
 if(BUILD_TESTING)
   queen_add_unit_tests(query
+    tests/appends_test.cc
     tests/kv_reads_test.cc
     tests/payload_decryptor_test.cc
     tests/reader_test.cc)

@@ -25,6 +25,14 @@ struct Bounds {
   // The bytes that a message search reads at a time. An append that is larger is read whole.
   Bound<std::uint64_t> search_read_bytes{256 << 10, AtLeast{1}};
 
+  // The bytes of a log file that one step of a read in file order takes, plus the rest of an entry.
+  Bound<std::uint64_t> file_order_bytes{256 << 10, AtLeast{1}};
+  // The most steps of one read in file order. The read then returns, even if it has found nothing.
+  Bound<std::size_t> file_order_steps{64, AtLeast{1}};
+  // A read in file order scans a shared log while it has to skip at most this many bytes for each append of
+  // the queue. Otherwise it looks the appends up in the index, which costs as much as skipping about 20 KB.
+  Bound<std::uint64_t> skipped_bytes{8 << 10, AtLeast{0}};
+
   // A queue with up to this many partitions is replayed from the lake in any order, because the cache can
   // hold a Parquet row group for each. With more partitions, pops follow the order of the lake's files
   // (replay_order.h).
@@ -36,7 +44,8 @@ struct Bounds {
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),
                       (read_messages, located_appends, read_appends, find_append_rows, look_back_messages,
-                       search_read_bytes, unordered_partitions, kept_runs))
+                       search_read_bytes, file_order_bytes, file_order_steps, skipped_bytes,
+                       unordered_partitions, kept_runs))
 
 inline constexpr Bounds kDefaultBounds;
 

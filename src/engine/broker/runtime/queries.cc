@@ -39,8 +39,13 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
     if (out.partitions.size() == entry.limit) return false;
     after = pid.value;
     if (entry.since_us && row.last_write_at < *entry.since_us) return true;
-    out.partitions.push_back({std::string(view.partition_name(pid)), row.uuid, row.last_offset,
-                              static_cast<std::uint64_t>(row.log_start), row.last_write_at, row.created_at});
+    out.partitions.push_back({.name = std::string(view.partition_name(pid)),
+                              .id = row.uuid,
+                              .last_offset = row.last_offset,
+                              .log_start = static_cast<std::uint64_t>(row.log_start),
+                              .last_write_at = row.last_write_at,
+                              .created_at = row.created_at,
+                              .pid = pid});
     return true;
   };
 
@@ -49,7 +54,24 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
   scan.skip_older_than(entry.since_us);
   scan.run(visit);
   if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
+
+  if (entry.locate_us)
+    locate(out.partitions, qlog::Layout::queue_id(tenant, entry.queue).value, *entry.locate_us);
   return out;
+}
+
+void Queries::locate(std::span<ChangedPartition> partitions, std::uint64_t queue_id,
+                     std::int64_t time_us) const {
+  for (ChangedPartition& partition : partitions) {
+    const query::OffsetRange retained{static_cast<std::int64_t>(partition.log_start), partition.last_offset};
+    if (partition.created_at >= time_us) {
+      partition.located = partition.log_start;
+    } else if (partition.last_write_at < time_us || retained.first > retained.last) {
+      partition.located = static_cast<std::uint64_t>(partition.last_offset + 1);
+    } else if (const auto older = reader_.count_older(partition.pid, queue_id, retained, time_us)) {
+      partition.located = partition.log_start + *older;
+    }
+  }
 }
 
 ChangedResponse Queries::changed(const std::string& tenant, std::span<const ChangedEntry> entries) {

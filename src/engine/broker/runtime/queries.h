@@ -31,6 +31,10 @@ class Queries final : public QueryService {
                                            std::span<const query::FetchEntry> entries) override {
     return reader_.fetch(tenant, entries, {.log_only = true});
   }
+  RequestResult<query::AppendsRead> read_appends(const std::string& tenant, query::AppendsRequest request,
+                                                 query::VisitAppend visit) override {
+    return reader_.read_appends(tenant, std::move(request), visit);
+  }
   ChangedResponse changed(const std::string& tenant, std::span<const ChangedEntry> entries) override;
   query::History* history() override { return &history_; }
   const query::StateReads& state() const override { return state_; }
@@ -54,6 +58,7 @@ class Queries final : public QueryService {
     UniqueFunction<void()> wake;
   };
   ChangedEntryResponse changed_one(const std::string& tenant, const ChangedEntry& entry);
+  void locate(std::span<ChangedPartition> partitions, std::uint64_t queue_id, std::int64_t time_us) const;
   UniqueFunction<void()> take_wait(WaitId id);
 
   const Submitter& submitter_;

@@ -27,7 +27,8 @@
 // OFFSET_OUT_OF_RANGE if the queue has no lake. Without rule 3, a search could try the lake just before
 // offset 100 left the log, and the log just after, and find the message in neither.
 //
-// reader.cc reads by partition id, fetch.cc by name, and base.cc in a base; locate.cc searches for messages.
+// reader.cc reads by partition id, fetch.cc by name, base.cc in a base, and appends.cc a whole queue in file
+// order; locate.cc searches for messages.
 // See also docs/internals/history.md and docs/internals/compaction.md.
 #pragma once
 
@@ -40,6 +41,7 @@
 #include "base/async/task.h"
 #include "base/function_ref.h"
 #include "qlog/queue_logs.h"
+#include "query/appends.h"
 #include "query/bounds.h"
 #include "query/fetch.h"
 #include "query/history/history.h"
@@ -108,6 +110,12 @@ class Reader {
                                     const FetchLimits& limits = {}) const;
   Task<RequestResult<OffsetEntryResponse>> offset_of(const std::string& tenant, const OffsetEntry& entry,
                                                      const Resume& resume) const;
+
+  // Makes one read of bounded size from the logs of a queue, and calls `visit` for each append that it finds,
+  // in offset order within a partition. It may advance without finding any. After an error the visits are
+  // void, and the request can be repeated. Errors: internal, encryption_key_missing.
+  RequestResult<AppendsRead> read_appends(const std::string& tenant, AppendsRequest request,
+                                          VisitAppend visit) const;
 
   struct Position {
     std::uint64_t offset = 0;
@@ -178,10 +186,15 @@ class Reader {
   // Returns the first offset in [from, end) with a timestamp at or after `since_us`, or `end`.
   Result<std::int64_t> first_in_log(Pid pid, std::uint64_t queue_id, std::int64_t from, std::int64_t end,
                                     std::int64_t since_us) const;
+  // Returns how many of the offsets `retained` are older than `time_us`, or nullopt if the log cannot tell,
+  // because it is unreadable or lacks an append at that point.
+  std::optional<std::uint64_t> count_older(Pid pid, std::uint64_t queue_id, OffsetRange retained,
+                                           std::int64_t time_us) const;
   // Returns whether the partition exists and retention has not removed `offset` from its log.
   bool retains(Pid pid, std::int64_t offset) const;
 
  private:
+  class AppendsScan;
   class NewestScan;
   // A copy of a partition's start and end offsets, taken from the store so that files can be read without its
   // lock. A variable of this type is usually called `at`.

@@ -227,6 +227,10 @@ class FakeBroker final : public broker::Broker,
     if (reads_fail) co_return RequestError{ErrorCode::internal, "damaged"};
     co_return offsets_response;
   }
+  RequestResult<query::AppendsRead> read_appends(const std::string&, query::AppendsRequest,
+                                                 query::VisitAppend) override {
+    return RequestError{ErrorCode::internal, "no route reads in file order"};
+  }
   broker::ChangedResponse changed(const std::string&,
                                   std::span<const broker::ChangedEntry> entries) override {
     changed_requests.assign(entries.begin(), entries.end());
