@@ -104,7 +104,7 @@ HistoryPlan maintained_lake_plan(Rng& rng, Nodes nodes, std::int64_t active_us) 
   if (rng.chance(50)) plan.bucket.late_copy_pct = 15;
   plan.degraded_bucket = {200 * kMsUs, 10, 30, 15, 10, kLateRequestUsMax, 15, plan.bucket.denies};
   plan.lake.sink = maintained_sink(rng);
-  limit_named_partitions(plan);
+  draw_sink_bounds(plan);
   return plan;
 }
 

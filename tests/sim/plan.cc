@@ -362,9 +362,16 @@ LakePlan lake_plan(Rng& rng, MessagesPlan& messages) {
   return out;
 }
 
-void limit_named_partitions(HistoryPlan& plan) {
-  if (plan.lake.sink && plan.lake.sink->node.fetch_concurrency <= 2)
+void draw_sink_bounds(HistoryPlan& plan) {
+  if (!plan.lake.sink) return;
+  if (plan.lake.sink->node.fetch_concurrency <= 2)
     plan.node.sink_bounds.named_partitions.shrink_to(plan.lake.sink->node.fetch_concurrency);
+
+  Rng rng(plan.seed, "file order");
+  query::Bounds& reads = plan.node.broker.bounds.reads;
+  reads.skipped_bytes.shrink_to(rng.pick<std::int64_t>({0, 200, reads.skipped_bytes.declared()}));
+  if (rng.chance(50)) reads.file_order_bytes.shrink_to(rng.pick<std::int64_t>({1, 300, 2'000}));
+  if (rng.chance(50)) plan.node.sink_bounds.read_bytes.shrink_to(rng.pick<std::int64_t>({1, 500, 5'000}));
 }
 
 void draw_table(std::uint64_t seed, sink::UnitSettings& unit) {
@@ -408,7 +415,7 @@ HistoryPlan make_plan(std::uint64_t seed, Size size) {
   if (small && out.state.any() && rng.chance(70)) out.messages.queues.clear();
   if (small && out.state.any_rare() && Rng(seed, "rare").chance(70)) out.messages.queues.clear();
   if (!out.messages.queues.empty() && rng.chance(small ? 35 : 60)) out.lake = lake_plan(rng, out.messages);
-  limit_named_partitions(out);
+  draw_sink_bounds(out);
   out.active_us =
       small ? rng.pick({300 * kMsUs, kSecondUs, 3 * kSecondUs}) : rng.pick({5 * kSecondUs, 20 * kSecondUs});
   if (rng.chance(30))

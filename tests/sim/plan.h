@@ -98,8 +98,9 @@ void draw_eviction(std::uint64_t seed, HistoryPlan& plan);
 MessagesPlan messages_plan(Rng& rng, Size size, bool encrypted);
 // Mirrors some of the queues of `messages`.
 LakePlan lake_plan(Rng& rng, MessagesPlan& messages);
-// Makes two thirds of the sinks treat a queue of two or three partitions as large.
-void limit_named_partitions(HistoryPlan& plan);
+// Makes two thirds of the sinks treat a queue of two or three partitions as large. A third of them read the
+// log only through its indexes, and half in steps of a few records.
+void draw_sink_bounds(HistoryPlan& plan);
 // Settings and `active_us` of faults for a history with a maintained table. It has no seed and no workload.
 HistoryPlan maintained_lake_plan(Rng& rng, Nodes nodes, std::int64_t active_us);
 // Returns whether a disk may come back with what was erased while it was away.

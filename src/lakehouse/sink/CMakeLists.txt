@@ -52,7 +52,7 @@ queen_add_module(sink
   merge/merge.cc
   merge/selection.cc
   model/offset_range.cc
-  model/record_list.cc
+  model/records.cc
   monitoring/metrics.cc
   monitoring/status.cc
   ownership/lease.cc
@@ -71,10 +71,9 @@ queen_add_module(sink
   table/table_writer.cc
   table/window_files.cc
   window/engine_state.cc
-  window/partition.cc
   window/partition_table.cc
   window/position_log.cc
-  window/seek.cc
+  window/window_buffer.cc
   window/window_close.cc
   window/window_engine.cc)
 target_link_libraries(queen_sink
@@ -94,8 +93,6 @@ if(BUILD_TESTING)
     tests/merge_test.cc
     tests/metrics_test.cc
     tests/object_builder_test.cc
-    tests/record_list_test.cc
-    tests/seek_test.cc
     tests/settings_test.cc
     tests/task_adapter_test.cc
     tests/task_assignment_test.cc
@@ -114,6 +111,7 @@ if(BUILD_TESTING)
     tests/task_tenants_test.cc
     tests/task_test.cc
     tests/tenant_document_test.cc
+    tests/window_buffer_test.cc
     tests/window_engine_memory_test.cc
     tests/window_engine_positions_test.cc
     tests/window_engine_random_test.cc

@@ -20,15 +20,6 @@ namespace {
 
 constexpr std::size_t kBodyCharactersMax = 2000;
 
-RecordView record_of(const query::Message& message, BytesView incarnation) {
-  return {message.offset,
-          message.ts_us,
-          message.transaction_id,
-          message.null_payload ? BytesView() : message.payload,
-          {message.id.view(), message.trace_id ? message.trace_id->view() : BytesView(),
-           message.producer_sub.value_or(""), incarnation}};
-}
-
 void read_tombstones(broker::Broker& broker, const std::string& tenant, const std::string& queue,
                      const ChangedRequest& request, ChangedPage& page) {
   // The most KV rows of deleted partitions (tombstones) to return in one page. The limit is low because each
@@ -50,6 +41,32 @@ std::optional<std::int64_t> queue_created_at(broker::Broker& broker, const std::
     if (queue.name == name) return queue.row.created_at;
   }
   return std::nullopt;
+}
+
+CallOutcome<ReadResponse> read_now(broker::Broker& broker, const std::string& tenant, std::string queue,
+                                   ReadRequest request) {
+  ReadResponse out;
+  auto blocks = std::make_shared<RecordBlocks>();
+  std::vector<RecordView> records;
+  const auto copy = [&](Pid pid, const Uuid& id, std::span<const query::Message> messages) {
+    records.clear();
+    for (const query::Message& message : messages) records.push_back(record_of(message, id));
+    out.appends.push_back(blocks->add(pid, records));
+  };
+
+  auto read = broker.queries().read_appends(tenant,
+                                            {.queue = std::move(queue),
+                                             .cursor = std::move(request.cursor),
+                                             .from_us = request.from_us,
+                                             .end_us = request.end_us,
+                                             .bytes_max = request.bytes_max},
+                                            copy);
+  if (!read) return tl::unexpected(call_error_of(read.error()));
+
+  out.blocks = std::move(blocks);
+  out.cursor = std::move(read->cursor);
+  out.frontier = read->frontier;
+  return out;
 }
 
 // Reads records from the requested partitions, one partition at a time. Once the sum of the requests' byte
@@ -75,20 +92,25 @@ CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& 
     const auto response = broker.queries().fetch(tenant, {&entry, 1});
     if (!response) return tl::unexpected(call_error_of(response.error()));
     const query::FetchEntryResponse& read = response->front();
-    out.entries.push_back({.error = read.error,
-                           .records = records_of(read.messages, read.partition_id.value_or(Uuid())),
-                           .high_watermark = read.high_watermark,
-                           .log_start = read.log_start,
-                           .id = read.partition_id});
-    fetched_bytes += out.entries.back().records.weight(request.partition);
+    FetchedEntry& fetched = out.entries.emplace_back(FetchedEntry{.error = read.error,
+                                                                  .records = {},
+                                                                  .high_watermark = read.high_watermark,
+                                                                  .log_start = read.log_start,
+                                                                  .id = read.partition_id});
+    for (const query::Message& message : read.messages.messages)
+      fetched.records.push_back({.offset = message.offset, .ts = message.ts_us});
+    fetched_bytes += read.payload_bytes();
   }
   return out;
 }
 
 CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& tenant,
                                      const std::string& queue, const ChangedRequest& request) {
-  const std::array<broker::ChangedEntry, 1> entries = {
-      {{.queue = queue, .since_us = request.since_us, .after = request.after, .limit = request.limit}}};
+  const std::array<broker::ChangedEntry, 1> entries = {{{.queue = queue,
+                                                         .since_us = request.since_us,
+                                                         .after = request.after,
+                                                         .limit = request.limit,
+                                                         .locate_us = request.locate_us}}};
   broker::ChangedResponse response = broker.queries().changed(tenant, entries);
   broker::ChangedEntryResponse& entry = response.entries[0];
 
@@ -96,13 +118,16 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
   page.error = std::move(entry.error);
   page.safe_time = response.safe_time_us;
   page.next = std::move(entry.next);
+  page.partitions.reserve(entry.partitions.size());
   for (broker::ChangedPartition& partition : entry.partitions)
     page.partitions.push_back({.name = std::move(partition.name),
                                .id = partition.id,
                                .last_offset = partition.last_offset,
                                .log_start = partition.log_start,
                                .last_write_at = partition.last_write_at,
-                               .created_at = partition.created_at});
+                               .created_at = partition.created_at,
+                               .pid = partition.pid,
+                               .located = partition.located});
 
   if (request.with_queue_created_at && page.error.empty())
     page.queue_created_at = queue_created_at(broker, tenant, queue);
@@ -147,6 +172,13 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
         random_(random),
         fetch_threads_(std::move(fetch_threads)) {}
 
+  void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) override {
+    fetch_threads_([&broker = broker_, tenant = tenant_, queue = std::move(queue),
+                    request = std::move(request), done = std::move(done)]() mutable {
+      done(read_now(broker, tenant, std::move(queue), std::move(request)));
+    });
+  }
+
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     fetch_threads_([&broker = broker_, tenant = tenant_, queue = std::move(queue),
                     requests = std::move(requests),
@@ -154,9 +186,9 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   }
 
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
-    broker_.queries().post(
-        [&broker = broker_, tenant = tenant_, queue = std::move(queue), request = std::move(request),
-         done = std::move(done)]() mutable { done(changed_now(broker, tenant, queue, request)); });
+    fetch_threads_([&broker = broker_, tenant = tenant_, queue = std::move(queue),
+                    request = std::move(request),
+                    done = std::move(done)]() mutable { done(changed_now(broker, tenant, queue, request)); });
   }
 
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
@@ -228,12 +260,15 @@ CallError call_error_of(const RequestError& error) {
   return make_call_error(CallClass::status, http_status(error.code), std::move(text));
 }
 
-RecordList records_of(const query::Messages& messages, const Uuid& incarnation) {
-  std::vector<RecordView> records;
-  records.reserve(messages.messages.size());
-  for (const query::Message& message : messages.messages)
-    records.push_back(record_of(message, incarnation.view()));
-  return RecordList(records);
+RecordView record_of(const query::Message& message, const Uuid& incarnation) {
+  return {.offset = message.offset,
+          .ts = message.ts_us,
+          .transaction_id = message.transaction_id,
+          .payload = message.null_payload ? BytesView() : message.payload,
+          .identity = {.message_id = message.id.view(),
+                       .trace_id = message.trace_id ? message.trace_id->view() : BytesView(),
+                       .producer = message.producer_sub.value_or(""),
+                       .incarnation = incarnation.view()}};
 }
 
 std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string tenant, Clock& clock,

@@ -10,8 +10,8 @@
 
 namespace queen::sink {
 
-// Runs a sink's read of the log on a thread that may block on disk I/O. Those threads stop before the broker
-// does. Thread-safe.
+// Runs a sink's discovery or read of the log on a thread that may block on disk I/O. Those threads stop
+// before the broker does. Thread-safe.
 using FetchThreads = std::function<void(UniqueFunction<void()>)>;
 
 // Creates the interface through which one tenant's sink calls `broker`. `broker` must outlive all pending
@@ -23,7 +23,7 @@ std::unique_ptr<BrokerPort> make_broker_port(broker::Broker& broker, std::string
 // Converts a broker error, using the status that the public HTTP API would return.
 CallError call_error_of(const RequestError& error);
 
-// Copies the records, so that the buffers of `messages`, which hold whole appends, can be freed.
-RecordList records_of(const query::Messages& messages, const Uuid& incarnation = {});
+// Returns a message as a record of the partition with the id `incarnation`. It borrows from both arguments.
+RecordView record_of(const query::Message& message, const Uuid& incarnation);
 
 }  // namespace queen::sink

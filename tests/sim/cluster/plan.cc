@@ -64,7 +64,7 @@ void draw_messages(Rng& rng, HistoryPlan& plan) {
 
 void draw_lake(Rng& rng, HistoryPlan& plan) {
   plan.lake = lake_plan(rng, plan.messages);
-  limit_named_partitions(plan);
+  draw_sink_bounds(plan);
   sink::SinkSettings& sink = *plan.lake.sink;
   sink.environment->max_window_us = rng.pick({200 * kMsUs, 500 * kMsUs});
   sink.node.discovery_interval_us = rng.pick({100 * kMsUs, 300 * kMsUs});

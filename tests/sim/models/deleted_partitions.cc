@@ -16,19 +16,17 @@ PartitionIncarnation& DeletedPartitions::extend_to(const Uuid& id, const std::st
 
 void DeletedPartitions::discovered(const sink::ChangedRow& row) {
   PartitionIncarnation& incarnation =
-      extend_to(row.id.value(), row.name, static_cast<std::uint64_t>(row.last_offset + 1));
+      extend_to(row.id, row.name, static_cast<std::uint64_t>(row.last_offset + 1));
   incarnation.created_at = row.created_at;
   for (LakeRecord& record : incarnation.records)
     if (static_cast<std::int64_t>(record.offset) <= row.last_offset)
       record.ts = std::min(record.ts, row.last_write_at);
 }
 
-void DeletedPartitions::read(const std::string& partition, const sink::FetchedEntry& entry) {
-  if (!entry.id) return;
-  PartitionIncarnation& incarnation = extend_to(*entry.id, partition, entry.high_watermark);
-  for (const sink::RecordView record : entry.records)
-    incarnation.records.at(record.offset) = {record.offset, record.ts, std::string(record.transaction_id),
-                                             payload_of(record.transaction_id), RecordState::deleted};
+void DeletedPartitions::read(const Uuid& id, const std::string& partition, const sink::RecordView& record) {
+  PartitionIncarnation& incarnation = extend_to(id, partition, record.offset + 1);
+  incarnation.records.at(record.offset) = {record.offset, record.ts, std::string(record.transaction_id),
+                                           payload_of(record.transaction_id), RecordState::deleted};
 }
 
 std::vector<PartitionIncarnation> DeletedPartitions::without(const std::vector<Uuid>& living) const {

@@ -13,7 +13,7 @@ namespace queen::sim {
 class DeletedPartitions {
  public:
   void discovered(const sink::ChangedRow& row);
-  void read(const std::string& partition, const sink::FetchedEntry& entry);
+  void read(const Uuid& id, const std::string& partition, const sink::RecordView& record);
   // Returns the incarnations not in `living`. Records discovered but never read have no transaction id.
   std::vector<PartitionIncarnation> without(const std::vector<Uuid>& living) const;
 

@@ -78,7 +78,7 @@ void draw_tenant_load(Rng& rng, HistoryPlan& plan) {
   const std::uint64_t choice = rng.below(100);
   if (choice >= 40) return;
   plan.lake.sink = maintained_lake_plan(rng, Nodes::one, plan.active_us).lake.sink;
-  limit_named_partitions(plan);
+  draw_sink_bounds(plan);
   plan.bucket.delay_us_max = 5 * kMsUs;
   if (choice < 12) {
     plan.lake.lifecycle = {.pushes = 4,

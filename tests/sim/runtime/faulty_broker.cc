@@ -22,17 +22,21 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
                    std::unique_ptr<BrokerPort> port)
       : scheduler_(scheduler), controls_(controls), lane_(lane), port_(std::move(port)) {}
 
+  void read(std::string queue, sink::ReadRequest request, CallDone<sink::ReadResponse> done) override {
+    send<sink::ReadResponse>(
+        std::move(done), [port = port_, controls = &controls_, queue, request](auto respond) {
+          port->read(queue, request,
+                     [=, respond = std::move(respond)](CallOutcome<sink::ReadResponse> response) mutable {
+                       if (response && controls->on_read) controls->on_read(queue, *response);
+                       respond(std::move(response));
+                     });
+        });
+  }
   void fetch(std::string queue, std::vector<sink::FetchRequest> requests,
              CallDone<sink::FetchResponse> done) override {
-    send<sink::FetchResponse>(
-        std::move(done), [port = port_, controls = &controls_, queue, requests](auto respond) {
-          port->fetch(queue, requests,
-                      [=, respond = std::move(respond)](CallOutcome<sink::FetchResponse> read) mutable {
-                        for (std::size_t i = 0; read && controls->on_read && i < requests.size(); ++i)
-                          controls->on_read(queue, requests[i].partition, read->entries.at(i));
-                        respond(std::move(read));
-                      });
-        });
+    send<sink::FetchResponse>(std::move(done), [port = port_, queue, requests](auto respond) {
+      port->fetch(queue, requests, std::move(respond));
+    });
   }
   void changed(std::string queue, sink::ChangedRequest request, CallDone<sink::ChangedPage> done) override {
     request.limit = std::min(request.limit, controls_.page_rows_max);

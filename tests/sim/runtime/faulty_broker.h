@@ -23,8 +23,7 @@ struct BrokerPortControls {
   bool erasures = false;               // the sink takes part in them
   // These observe the broker's responses, including lost ones.
   std::function<void(const std::string& queue, const sink::ChangedRow&)> on_row;
-  std::function<void(const std::string& queue, const std::string& partition, const sink::FetchedEntry&)>
-      on_read;
+  std::function<void(const std::string& queue, const sink::ReadResponse&)> on_read;
   std::function<void(const std::string& key, const std::string& value)> on_kv_row;  // written or read
 };
 

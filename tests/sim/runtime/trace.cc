@@ -25,6 +25,8 @@ std::string Trace::tail(std::size_t lines) const {
 void TraceLog::write(LogLevel level, std::string_view target, std::string_view event,
                      std::span<const LogField> fields) {
   if (trace_.on_line) trace_.on_line(event, fields);
+  // The sink recovers from this by starting again, so nothing else may show the bug that has caused it.
+  if (event == "reads_disagree") trace_.violate("the sink's reads agree", "{}", fields.back().text);
   if (!trace_.keeps()) return;
   static constexpr std::string_view kLevels[] = {"trace", "debug", "info", "warn", "error"};
   std::string text = fmt::format("{} {}", kLevels[static_cast<int>(level)], event);

@@ -53,6 +53,7 @@ class LakeWorkload final : public Workload {
  private:
   const sink::UnitSettings& unit() const { return *plan_.sink->environment; }
   void observe_reads(BrokerPortControls& port);
+  void observe_record(const std::string& queue, const sink::RecordView& record);
   Task<void> watch(Client& client);
   Task<void> wait_for_bucket(Client& client);
   Task<std::optional<sink::Committed>> pointer(Client& client, const std::string& queue);
@@ -85,8 +86,9 @@ class LakeWorkload final : public Workload {
   std::map<std::string, std::vector<StatusSample>> seen_;
   std::map<PartitionName, std::int64_t> created_at_;
   std::map<PartitionName, PartitionRead> logs_;
-  DeletedPartitions deleted_;  // deleted partitions of the recreated queue
-  std::vector<Uuid> living_;   // its current partitions
+  DeletedPartitions deleted_;                           // deleted partitions of the recreated queue
+  std::map<std::string, std::string> partition_names_;  // by id, as discovery has told a sink
+  std::vector<Uuid> living_;                            // its current partitions
 };
 
 void LakeWorkload::start() {
@@ -105,19 +107,26 @@ void LakeWorkload::start() {
 void LakeWorkload::observe_reads(BrokerPortControls& port) {
   port.on_kv_row = [this](const auto& key, const auto& value) { tables_.on_kv_row(key, value); };
   port.on_row = [this](const auto& queue, const auto& row) {
+    partition_names_[row.id.str()] = row.name;
     if (is_recreated(queue)) deleted_.discovered(row);
   };
-  port.on_read = [this](const auto& queue, const auto& partition, const auto& entry) {
-    harness_.trace.note("sink", "read {}/{}: {} records of [{}, {}) {}", queue, partition,
-                        entry.records.size(), entry.log_start, entry.high_watermark,
-                        entry.deferred ? "deferred" : entry.error);
-    if (is_recreated(queue)) return deleted_.read(partition, entry);
-    if (std::ranges::count(unit().queues, queue) == 0 || plan_.topics.contains(queue)) return;
-    for (const sink::RecordView record : entry.records)
-      harness_.messages.seen(
-          {queue, partition},
-          {record.offset, record.ts, std::string(record.transaction_id), payload_of(record.transaction_id)});
+  port.on_read = [this](const auto& queue, const sink::ReadResponse& response) {
+    harness_.trace.note("sink", "read {}: {} appends before {}", queue, response.appends.size(),
+                        response.frontier);
+    for (const sink::RecordView& record : sink::Records(response.appends)) observe_record(queue, record);
   };
+}
+
+void LakeWorkload::observe_record(const std::string& queue, const sink::RecordView& record) {
+  Uuid id;
+  std::ranges::copy(record.identity.incarnation, id.bytes.begin());
+  const std::string& partition = partition_names_[id.str()];
+  harness_.trace.note("sink", "read {}/{}: offset {} at {}", queue, partition, record.offset, record.ts);
+
+  if (is_recreated(queue)) return deleted_.read(id, partition, record);
+  if (std::ranges::count(unit().queues, queue) == 0 || plan_.topics.contains(queue)) return;
+  harness_.messages.seen({queue, partition}, {record.offset, record.ts, std::string(record.transaction_id),
+                                              payload_of(record.transaction_id)});
 }
 
 std::optional<store::KvRow> LakeWorkload::first_row(const std::string& prefix) {

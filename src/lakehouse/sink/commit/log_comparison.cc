@@ -9,7 +9,6 @@
 
 #include "sink/bucket/stored_window.h"
 #include "sink/format/live_files.h"
-#include "sink/window/seek.h"
 
 namespace queen::sink {
 namespace {
@@ -133,7 +132,8 @@ class LogComparer {
     ChangedRequest request{.since_us = from_,
                            .after = "",
                            .limit = bounds().discovery_page,
-                           .tombstones_of_sink = context_.sink.unit.sink};
+                           .tombstones_of_sink = context_.sink.unit.sink,
+                           .locate_us = from_};
     while (true) {
       if (auto stop = interrupted(context_, lease_)) co_return stop;
       const auto page = co_await context_.sink.calls.changed(context_.queue, request);
@@ -168,10 +168,8 @@ class LogComparer {
       co_return std::nullopt;
     }
 
-    const auto first = co_await find_first_offset(row);
-    if (!first) co_return first.error();
-
-    for (std::uint64_t next = *first; std::cmp_less_equal(next, row.last_offset);) {
+    for (std::uint64_t next = row.located.value_or(row.log_start);
+         std::cmp_less_equal(next, row.last_offset);) {
       const FetchRequest request{
           .partition = row.name, .offset = next, .bytes_max = bounds().fetch_entry_bytes};
       const auto entry = co_await fetch(request);
@@ -180,7 +178,7 @@ class LogComparer {
       if (deleted) co_return std::nullopt;
 
       const std::uint64_t asked = std::exchange(next, std::max(next, entry->log_start));
-      for (const RecordView record : entry->records) {
+      for (const FetchedRecord& record : entry->records) {
         if (record.ts >= to_) co_return std::nullopt;
         if (record.offset >= next) add(row, record.offset, record.ts, State::missing);
         next = std::max(next, record.offset + 1);
@@ -191,18 +189,6 @@ class LogComparer {
       if (stop) co_return stop;
     }
     co_return std::nullopt;
-  }
-
-  // Returns an offset at or before the partition's first record at or after the time `from_`.
-  Task<tl::expected<std::uint64_t, RunStop>> find_first_offset(const ChangedRow& row) {
-    if (row.created_at >= from_) co_return row.log_start;
-    Seek seek(row.name, {.log_start = row.log_start, .last_offset = row.last_offset}, from_);
-    while (!seek.finished()) {
-      const auto entry = co_await fetch(seek.request());
-      if (!entry) co_return tl::unexpected(entry.error());
-      seek.on_response(*entry);
-    }
-    co_return seek.result().value_or(row.log_start);
   }
 
   Task<tl::expected<FetchedEntry, RunStop>> fetch(FetchRequest request) {

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "base/message_content.h"
-#include "sink/model/record_list.h"
+#include "sink/model/records.h"
 
 namespace queen::sink {
 

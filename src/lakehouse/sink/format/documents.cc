@@ -170,7 +170,6 @@ Result<LeaseRow> parse_lease_row(std::string_view json) {
 }
 
 std::string encode(const Intent& intent) {
-  constexpr std::size_t kOffsetsBytesMax = 16 << 10;
   const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns, decoding] =
       intent;
   IntentDocument out{.k = bounds.k,
@@ -190,7 +189,7 @@ std::string encode(const Intent& intent) {
     IntentRange item{range.partition, range.from, range.to};
     if (out.offsets.size() < details.lost_ranges) item.created_at = range.ts_min;
     bytes += (bytes == 0 ? 0 : std::size(", ") - 1) + stored_form(item).size();
-    if (bytes > kOffsetsBytesMax) break;
+    if (bytes > kIntentOffsetsBytesMax) break;
     out.offsets.push_back(std::move(item));
   }
 

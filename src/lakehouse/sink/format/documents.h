@@ -25,13 +25,17 @@ struct LeaseRow {
   bool operator==(const LeaseRow&) const = default;
 };
 
+// How many bytes of offset ranges an intent stores, and so at most how many ranges: each takes over 32 bytes.
+inline constexpr std::size_t kIntentOffsetsBytesMax = 16 << 10;
+inline constexpr std::size_t kIntentRangesMax = kIntentOffsetsBytesMax / 32;
+
 // The destination and the records of an upload to the bucket. They are stored before the first attempt, so
 // that another node can repeat the upload exactly.
 struct IntentDetails {
   std::string bucket, prefix, align;
   std::uint64_t records = 0;
   // The offset ranges that this upload reports as lost, followed by the ranges of the records that it
-  // contains. Only as many as fit in 16 KiB are stored.
+  // contains. Only as many as fit in kIntentOffsetsBytesMax are stored.
   OffsetRanges offsets;
   // Set if an interrupted upload is being repeated by a different build of Queen than the one that began it.
   // The two may encode the same records as different bytes.

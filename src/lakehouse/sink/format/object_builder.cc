@@ -9,12 +9,23 @@
 namespace queen::sink {
 namespace {
 
-Status push_all(lake::RecordWriter& writer, const PlannedPartition& partition, ValueDecoder* decoder) {
-  for (const RecordView record : partition.records) {
-    lake::Record row{partition.name, record.offset,  record.transaction_id,
-                     record.ts,      record.payload, record.identity};
-    if (decoder != nullptr) row.decoded = decoder->decode(row, writer.encoded_bytes());
-    if (auto status = writer.push(row); !status) return status;
+// Writes the records of `partitions`, which are consecutive in `plan`.
+Status push_all(lake::RecordWriter& writer, const WindowPlan& plan,
+                std::span<const PlannedPartition> partitions, ValueDecoder* decoder) {
+  // The records lie in memory in the order of their times, so in object order each append is a cache miss.
+  constexpr std::ptrdiff_t kPrefetchDistance = 8;
+  const Append* const plan_end = plan.appends->data() + plan.appends->size();
+
+  for (const PlannedPartition& partition : partitions) {
+    for (const Append& append : partition.appends) {
+      if (plan_end - &append > kPrefetchDistance) prefetch((&append)[kPrefetchDistance]);
+      for (const RecordView& record : Records({&append, 1})) {
+        lake::Record row{partition.name, record.offset,  record.transaction_id,
+                         record.ts,      record.payload, record.identity};
+        if (decoder != nullptr) row.decoded = decoder->decode(row, writer.encoded_bytes());
+        if (auto status = writer.push(row); !status) return status;
+      }
+    }
   }
   return {};
 }
@@ -31,9 +42,8 @@ std::size_t object_count(const WindowPlan& plan, Layout layout) {
 }
 
 bool needs_message_columns(const WindowPlan& plan) {
-  for (const PlannedPartition& partition : plan.partitions)
-    for (const RecordView record : partition.records)
-      if (lake::needs_message_columns(record.payload)) return true;
+  for (const RecordView& record : Records(*plan.appends))
+    if (lake::needs_message_columns(record.payload)) return true;
   return false;
 }
 
@@ -52,11 +62,9 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
                         lake::MessageColumns{format.message_columns}, options);
 
   const bool merged = format.layout == Layout::merged;
-  const std::size_t first = merged ? 0 : index;
-  const std::size_t end = merged ? plan.partitions.size() : index + 1;
-  for (std::size_t i = first; i < end; ++i)
-    if (auto status = push_all(*writer, plan.partitions[i], decoder); !status)
-      return std::move(status).error();
+  const std::span<const PlannedPartition> all = plan.partitions;
+  if (auto status = push_all(*writer, plan, merged ? all : all.subspan(index, 1), decoder); !status)
+    return std::move(status).error();
   const std::uint64_t records = writer->records();
   auto bytes = writer->finish();
   if (!bytes) return std::move(bytes).error();
@@ -64,7 +72,7 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   BuiltObject object;
   if (!merged) {
     const PlannedPartition& only = plan.partitions[index];
-    object.entry.run = PartitionRun{only.name, only.records.front().offset, only.records.back().offset};
+    object.entry.run = PartitionRun{only.name, only.appends.front().offset, only.appends.back().end() - 1};
   }
   object.entry.key = data_key(path, align, plan.bounds, lake::extension(format.kind),
                               object.entry.run ? &*object.entry.run : nullptr);
@@ -114,8 +122,8 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
 
   manifest.partitions = plan.partitions.size();
   for (const PlannedPartition& partition : plan.partitions) {
-    widen(manifest, partition.records.front().ts);
-    widen(manifest, partition.records.back().ts);
+    widen(manifest, partition.appends.front().ts);
+    widen(manifest, partition.appends.back().ts);
   }
 
   manifest.lost = plan.lost;

@@ -2,39 +2,50 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "sink/format/layout.h"
 #include "sink/format/manifest.h"
-#include "sink/model/record_list.h"
+#include "sink/model/records.h"
 
 namespace queen::sink {
 
 struct PlannedPartition {
   std::string name;
-  // The partition's records to upload, in offset order. If it was deleted and recreated, the records of the
+  // The partition's appends, in offset order; at least one. If it was deleted and recreated, those of the
   // older partition come first.
-  RecordList records;
+  std::span<const Append> appends;
+
+  Records records() const { return Records(appends); }
 };
 
 struct WindowPlan {
   WindowBounds bounds;
-  // The records to upload, by partition. Sorted bytewise by name, and without empty partitions.
-  std::vector<PlannedPartition> partitions;
+  std::vector<PlannedPartition> partitions;  // sorted bytewise by name
   // Offset ranges that were removed from the log before the sink could read them, as noticed while it
   // collected these records.
   std::vector<LostRange> lost;
   std::uint64_t records = 0;
   std::uint64_t weight = 0;
+
+  // These own what `partitions` refers to: the appends of all partitions, in the same order, and their bytes.
+  std::shared_ptr<const std::vector<Append>> appends = std::make_shared<std::vector<Append>>();
+  std::vector<std::shared_ptr<const RecordBlocks>> blocks = {};
 };
 
-// Returns the offset ranges, by partition, of the records that the sink is about to upload as one commit.
-inline OffsetRanges offsets_of(const WindowPlan& plan) {
+// Returns the offset ranges of the plan's records in object order, or the first `ranges_max` of them.
+inline OffsetRanges offsets_of(const WindowPlan& plan, std::size_t ranges_max = SIZE_MAX) {
   OffsetRanges out;
-  for (const PlannedPartition& partition : plan.partitions)
-    for (const RecordView record : partition.records)
-      append_offset(out, partition.name, record.offset, record.ts);
+  for (const PlannedPartition& partition : plan.partitions) {
+    if (out.size() >= ranges_max) break;
+    for (const Append& append : partition.appends) {
+      append_offset(out, partition.name, append.offset, append.ts);
+      out.back().to = append.end() - 1;
+    }
+  }
   return out;
 }
 

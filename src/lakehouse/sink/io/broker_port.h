@@ -15,7 +15,8 @@
 #include "base/ids.h"
 #include "base/unique_function.h"
 #include "machine/model/commands.h"
-#include "sink/model/record_list.h"
+#include "query/appends.h"
+#include "sink/model/records.h"
 
 namespace queen::query {
 class ErasureReads;
@@ -49,6 +50,20 @@ using CallOutcome = tl::expected<T, CallError>;
 template <class T>
 using CallDone = UniqueFunction<void(CallOutcome<T>)>;
 
+// A read of a queue's next records, whatever their partitions. The fields are those of query::AppendsRequest.
+struct ReadRequest {
+  query::AppendsCursor cursor;
+  std::int64_t from_us = INT64_MIN, end_us = 0;
+  std::uint64_t bytes_max = 1ULL << 20;
+};
+struct ReadResponse {
+  std::vector<Append> appends;  // those of a partition are in offset order; there may be none
+  std::shared_ptr<const RecordBlocks> blocks;
+  query::AppendsCursor cursor;  // for the next request
+  std::int64_t frontier = 0;    // every retained record that is older has now been returned
+};
+
+// A fetch tells which records a partition has from an offset on.
 struct FetchRequest {
   std::string partition;
   std::uint64_t offset = 0;
@@ -56,12 +71,16 @@ struct FetchRequest {
   // even beyond that.
   std::uint64_t bytes_max = 1ULL << 20;
 };
+struct FetchedRecord {
+  std::uint64_t offset = 0;
+  std::int64_t ts = 0;
+};
 struct FetchedEntry {
   std::string error;  // empty, or why this partition was not read, such as kErrorOutOfRange
-  RecordList records;
+  std::vector<FetchedRecord> records;
   std::uint64_t high_watermark = 0;  // the partition's last offset + 1
   std::uint64_t log_start = 0;
-  // The id of the partition that was read, if known. It changes if the partition is deleted and recreated.
+  // The id of the partition that was read; unset if there is none of that name.
   std::optional<Uuid> id = {};
   // Set if this partition was not read, because earlier partitions used up the fetch's byte limit.
   bool deferred = false;
@@ -81,14 +100,20 @@ struct ChangedRequest {
   std::string tombstones_of_sink = {};
   // Only tombstones (KV rows that describe deleted partitions) after this key are returned.
   std::string tombstones_after = {};
+  // If set, each partition's first offset at or after this time, in µs, is returned too.
+  std::optional<std::int64_t> locate_us = {};
 };
 struct ChangedRow {
   std::string name;
-  std::optional<Uuid> id;  // changes if the partition is deleted and recreated; unset if unknown
+  Uuid id;  // changes if the partition is deleted and recreated
   std::int64_t last_offset = -1;
   std::uint64_t log_start = 0;
   std::int64_t last_write_at = 0;  // log time of the partition's last write, µs
   std::int64_t created_at = 0;     // log time of the partition's creation, µs; 0 if unknown
+  Pid pid = {};                    // as unique as `id`, and ascending with creation; 0 in a tombstone
+  // The first retained offset that is not older than ChangedRequest::locate_us, or the partition's end. Unset
+  // if that was not asked for, or the log cannot tell.
+  std::optional<std::uint64_t> located = {};
 };
 // A KV row in which the broker describes deleted partitions of one queue, as they were at their deletion.
 struct Tombstone {
@@ -126,6 +151,9 @@ class ErasurePort {
 class BrokerPort {
  public:
   virtual ~BrokerPort() = default;
+  // Reads the queue's next records from this node's log, as query::Reader::read_appends() does. A queue that
+  // does not exist has none.
+  virtual void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) = 0;
   // Reads 1..1024 partitions from this node's applied state. Does not wait for new records.
   virtual void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) = 0;
   // Returns a page of the partitions written since `since_us`, in creation order, from the applied state.
@@ -141,7 +169,7 @@ class BrokerPort {
   // Returns at once whether the queue has the option readBeyondRetention in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
   // Returns, without blocking, how many records of a compacted Kafka topic the log cleaner has moved out of
-  // the ordinary log, so that a sink's fetches do not find them.
+  // the ordinary log, so that a sink's reads do not find them.
   virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }
   // Returns, without blocking, why the cluster's data version is too old for storing values that were decoded
   // with a schema registry; nullopt if it is new enough.

@@ -43,6 +43,12 @@ machine::KvOp sink_op(machine::KvKind kind, std::string key) {
 
 }  // namespace
 
+Task<CallOutcome<ReadResponse>> BrokerCalls::read(std::string queue, ReadRequest request) {
+  co_return co_await call_with_timeout<ReadResponse>(executor_, kReadTimeoutUs, "read", [&](auto done) {
+    port_.read(std::move(queue), std::move(request), std::move(done));
+  });
+}
+
 Task<CallOutcome<FetchResponse>> BrokerCalls::fetch(std::string queue, std::vector<FetchRequest> requests) {
   const std::size_t requested = requests.size();
   CallOutcome<FetchResponse> out = co_await call_with_timeout<FetchResponse>(

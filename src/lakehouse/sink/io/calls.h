@@ -25,6 +25,7 @@ class BrokerCalls {
 
   BrokerCalls(BrokerPort& port, Executor& executor, OnKv on_kv = nullptr)
       : port_(port), executor_(executor), on_kv_(std::move(on_kv)) {}
+  Task<CallOutcome<ReadResponse>> read(std::string queue, ReadRequest request);
   Task<CallOutcome<FetchResponse>> fetch(std::string queue, std::vector<FetchRequest> requests);
   Task<CallOutcome<ChangedPage>> changed(std::string queue, ChangedRequest request);
   Task<CallOutcome<machine::KvOutcome>> kv(std::vector<machine::KvOp> ops);

@@ -14,7 +14,9 @@ struct Bounds {
   // The most partitions in one page when the sink lists a queue's changed partitions. Another page has the
   // rest.
   Bound<std::uint32_t> discovery_page{1'000, AtLeast{1}};
-  // The most partitions that the sink reads from the log in one fetch. Another fetch has the others.
+  // The decoded bytes of one read of the log, plus the rest of a log entry. Another read has the rest.
+  Bound<std::uint64_t> read_bytes{4 << 20, AtLeast{1}};
+  // The most gaps in partitions that the sink examines with one fetch. Another fetch has the others.
   Bound<std::size_t> fetch_entries{1'024, AtLeast{1}};
   // Bytes that a fetch reads from one partition, unless one append is larger. Another fetch has the rest.
   Bound<std::uint64_t> fetch_entry_bytes{1 << 20, AtLeast{4'096}};
@@ -100,12 +102,13 @@ struct Bounds {
   Bound<std::size_t> read_ahead_groups{8, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),
-                      (discovery_page, fetch_entries, fetch_entry_bytes, named_partitions, inline_partitions,
-                       decoded_bytes, compared_bytes, listed_keys, presence_rows, registered_rows,
-                       deleted_tombstones, early_removals, recorded_erasures, table_erasures, page_entries,
-                       unsummarized_entries, removed_files, merged_files, opened_files, checked_files,
-                       deletes_in_flight, indexed_files, indexed_bytes, slice_bytes, scan_groups, scan_runs,
-                       scan_bytes, planned_extents, concurrent_lookups, read_ahead_groups))
+                      (discovery_page, read_bytes, fetch_entries, fetch_entry_bytes, named_partitions,
+                       inline_partitions, decoded_bytes, compared_bytes, listed_keys, presence_rows,
+                       registered_rows, deleted_tombstones, early_removals, recorded_erasures, table_erasures,
+                       page_entries, unsummarized_entries, removed_files, merged_files, opened_files,
+                       checked_files, deletes_in_flight, indexed_files, indexed_bytes, slice_bytes,
+                       scan_groups, scan_runs, scan_bytes, planned_extents, concurrent_lookups,
+                       read_ahead_groups))
 
 inline constexpr Bounds kDefaultBounds;
 

@@ -255,7 +255,7 @@ class SchemaLookup {
 std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan) {
   std::optional<SchemaIdCounts> ids;
   for (const PlannedPartition& partition : plan.partitions)
-    for (const RecordView record : partition.records) {
+    for (const RecordView& record : partition.records()) {
       const MessageContent content = MessageContent::of(record.payload);
       if (!content.binary) continue;
       if (!ids) ids.emplace();

@@ -24,8 +24,6 @@ constexpr std::int64_t kDrainCommitMinLagUs = 10 * kSecondUs;
 constexpr std::int64_t kMemoryPollUs = 100'000;
 constexpr std::int64_t kWatchIntervalUs = kSecondUs;
 constexpr std::int64_t kErasuresWaitUs = 60 * kSecondUs;
-constexpr int kProbeTries = 3;
-constexpr std::int64_t kProbeWaitUs = 200'000;
 
 EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   const SinkContext& sink = context.sink;
@@ -44,20 +42,11 @@ EngineSettings engine_settings(const QueueContext& context, StartFrom start) {
   // Reads of the log that are in flight are not charged to the memory budget, so their total size is limited
   // to a sixteenth of it.
   constexpr std::uint64_t kPartsOfBudget = 16;
-  out.fetch_calls_max = static_cast<std::size_t>(sink.node.fetch_concurrency);
-  out.fetch_call_bytes_max =
-      std::min(out.fetch_call_bytes_max, sink.node.memory_bytes / kPartsOfBudget / out.fetch_calls_max);
-  constexpr std::size_t kEntriesMin = 64;
-  const auto entries_that_fit =
-      std::max<std::size_t>(out.fetch_call_bytes_max / kFetchEntryBytesMin, kEntriesMin);
-  out.fetch_entries_max = std::min(entries_that_fit, sink.node.bounds.fetch_entries.get());
-  out.fetch_bytes_max = sink.node.bounds.fetch_entry_bytes;
+  const auto reads = static_cast<std::uint64_t>(sink.node.fetch_concurrency);
+  out.read_bytes_max =
+      std::min(sink.node.bounds.read_bytes.get(), sink.node.memory_bytes / kPartsOfBudget / reads);
+  out.fetch_entries_max = sink.node.bounds.fetch_entries;
   out.discovery_page = sink.node.bounds.discovery_page;
-
-  // Start many searches for a partition's offset at a given time together, because every round of scheduling
-  // scans all partitions that still need one. The node's semaphore for log reads still limits how many run at
-  // once.
-  out.seeks_max = out.fetch_entries_max;
   out.checkpoint_every = sink.node.checkpoint_every;
   return out;
 }
@@ -68,14 +57,12 @@ QueueState state_of(EngineState state) {
   return state == EngineState::commit ? QueueState::commit : QueueState::filling;
 }
 
-// Returns the first per-partition error in a fetch that the sink will retry, or an empty string. The caller
-// must back off to avoid a busy loop.
-std::string retriable_entry_error(const FetchResponse& response) {
-  for (const FetchedEntry& entry : response.entries) {
-    if (entry.error != kErrorUnknown && entry.error != kErrorOutOfRange && !entry.error.empty())
-      return entry.error;
-  }
-  return {};
+// Returns why a fetch has not explained the first of the gaps for which it was made, or an empty string.
+std::string unexplained_gap(const FetchRequest& request, const FetchedEntry& entry) {
+  const bool explained = entry.error == kErrorUnknown || entry.error == kErrorOutOfRange;
+  if (!entry.error.empty()) return explained ? "" : entry.error;
+  if (!entry.records.empty() || request.offset >= entry.high_watermark) return "";
+  return fmt::format("the log lacks partition {} from offset {} on", request.partition, request.offset);
 }
 
 }  // namespace
@@ -91,7 +78,7 @@ Task<RunStop> QueueRun::run() {
 
     // The buffered records of a deleted queue cannot be read again, so they are committed even if the task is
     // asked to stop.
-    if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) begin_drain();
+    if (context_.interrupt.any() && !engine_->draining() && !engine_->deleted()) co_await begin_drain();
     if (engine_->draining() && engine_->committed_in_drain()) {
       co_await finish_drain();
       co_return RunStop{QueueState::drained, ""};
@@ -103,7 +90,10 @@ Task<RunStop> QueueRun::run() {
       co_return co_await await_schemas(context_, lease_, *stop);
     }
 
-    if (!stop) stop = cannot_read_;
+    if (const auto& why = engine_->contradiction(); why && !stop) {
+      context_.log.error("reads_disagree", {{"reason", *why}});
+      stop = RunStop{QueueState::failed, *why};
+    }
     if (!stop) {
       // Stores the time from which the queue is copied. On failure the loop ends before publish(), so that
       // the status never shows a start time that a restart would forget.
@@ -381,9 +371,9 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
 
   // Before a commit removes records from the lake, a checkpoint of the read offsets is written, because
   // nothing else will show the queue's next owner that they were copied. The removal of expired files is
-  // postponed while the sink is still rereading the log to recover those offsets.
+  // postponed until the sink knows those offsets.
   const bool expires = intent.operation == Operation::expire;
-  if (expires && engine_->rereading()) co_return std::nullopt;
+  if (expires && !engine_->missing() && !engine_->positions_known()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
   std::optional<Checkpoint> positions;
   if (removes && !sequence_.checkpointed()) co_await run_long([&] { positions = engine_->checkpoint(); });
@@ -515,11 +505,12 @@ Task<void> QueueRun::delete_early_removals() {
 
 // Begins to stop working on the queue. The buffered records are committed first if they are old, large or no
 // longer in the log. Otherwise the queue's next owner rereads them.
-void QueueRun::begin_drain() {
+Task<void> QueueRun::begin_drain() {
   const EngineStatus status = engine_->status();
   const bool aged = status.lag_us.value_or(0) >= kDrainCommitMinLagUs && status.buffered_weight > 0;
-  const bool closing =
-      aged || status.buffered_weight >= kDrainCommitMinBytes || engine_->buffers_removed_records();
+  bool closing = aged || status.buffered_weight >= kDrainCommitMinBytes;
+  if (!closing) closing = !co_await log_has_buffered_records();
+
   context_.log.info("stopping the reads", {{"buffered", status.buffered_weight},
                                            {"aged", aged},
                                            {"closing", closing},
@@ -527,51 +518,45 @@ void QueueRun::begin_drain() {
   engine_->begin_drain(closing ? WindowEngine::FinishOpen::yes : WindowEngine::FinishOpen::no);
 }
 
-Task<void> QueueRun::finish_drain() {
-  std::vector<Action> actions = engine_->take_actions();
-  for (Action& action : actions) {
-    auto* due = std::get_if<CheckpointAction>(&action);
-    if (due == nullptr) continue;
-    auto stop = co_await perform_checkpoint(std::move(due->checkpoint));
-    if (stop) co_return;
+// Returns whether the broker confirms that all buffered records can be read again. The engine cannot know,
+// because discovery does not list a partition again when retention removes its records.
+Task<bool> QueueRun::log_has_buffered_records() {
+  detail::ByPid<Append> unconfirmed = engine_->first_buffered();
+  ChangedRequest request;
+  request.limit = context_.sink.node.bounds.discovery_page;
+  for (const auto& [pid, append] : unconfirmed)
+    request.since_us = std::min(request.since_us.value_or(append.ts), append.ts);
+
+  while (!unconfirmed.empty()) {
+    const auto page = co_await context_.sink.calls.changed(context_.queue, request);
+    if (!page) break;
+    for (const ChangedRow& row : page->partitions) {
+      const auto first = unconfirmed.find(row.pid);
+      if (first != unconfirmed.end() && first->second.offset >= row.log_start) unconfirmed.erase(first);
+    }
+    if (!page->next) break;
+    request.after = *page->next;
   }
+  co_return unconfirmed.empty();
+}
+
+Task<void> QueueRun::finish_drain() {
+  std::optional<Action> action = engine_->next_action();
+  if (auto* due = action ? std::get_if<CheckpointAction>(&*action) : nullptr)
+    std::ignore = co_await perform_checkpoint(std::move(due->checkpoint));
 }
 
 Task<std::optional<RunStop>> QueueRun::step() {
-  std::vector<Action> actions;
+  std::optional<Action> action;
   if (engine_->about_to_close()) {
-    co_await run_long([&] { actions = engine_->take_actions(); });
+    co_await run_long([&] { action = engine_->next_action(); });
   } else {
-    actions = engine_->take_actions();
-  }
-  acted_ = !actions.empty();
-  fetch_wait_us_.reset();
-
-  TaskGroup seeks(context_.sink.executor), fetches(context_.sink.executor);
-  std::vector<SeekAction> to_seek;
-  std::vector<FetchAction> to_fetch;
-  for (Action& action : actions) {
-    if (auto* sought = std::get_if<SeekAction>(&action)) {
-      to_seek.push_back(std::move(*sought));
-    } else if (auto* fetched = std::get_if<FetchAction>(&action)) {
-      to_fetch.push_back(std::move(*fetched));
-    } else {
-      auto stop = co_await perform(std::move(action));
-      if (stop) co_return stop;
-    }
+    action = engine_->next_action();
   }
 
-  for (SeekAction& action : to_seek) seeks.start(seek(std::move(action)));
-  co_await seeks.join();
-  for (FetchAction& action : to_fetch) fetches.start(fetch(std::move(action)));
-  co_await fetches.join();
-
-  if (fetch_wait_us_) co_await context_.interrupt.pause(*fetch_wait_us_);
-  // Unless the queue is stopping or deleted, the engine should always return an action, if only to wait. If
-  // it returned none, sleep so that the loop does not spin.
-  if (!acted_ && !engine_->draining() && !engine_->missing())
-    co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
-  co_return std::nullopt;
+  acted_ = action.has_value();
+  if (!action) co_return std::nullopt;
+  co_return co_await perform(*std::move(action));
 }
 
 Task<std::optional<RunStop>> QueueRun::perform(Action action) {
@@ -579,14 +564,15 @@ Task<std::optional<RunStop>> QueueRun::perform(Action action) {
     co_await discover(std::move(due->request));
     co_return std::nullopt;
   }
+  if (auto* due = std::get_if<ReadAction>(&action)) co_return co_await read(std::move(due->request));
+  if (auto* due = std::get_if<FetchAction>(&action)) co_return co_await fetch_gaps(std::move(due->requests));
   if (auto* due = std::get_if<IntentAction>(&action)) co_return co_await perform_intent(std::move(*due));
   if (auto* due = std::get_if<UploadAction>(&action)) co_return co_await perform_upload(std::move(*due));
   if (auto* due = std::get_if<CommitAction>(&action)) co_return co_await perform_commit(*due);
   if (auto* due = std::get_if<CheckpointAction>(&action))
     co_return co_await perform_checkpoint(std::move(due->checkpoint));
 
-  // What remains is IdleAction, which means to wait for new records. The actions that read the log never get
-  // here, because step() performs them.
+  // What remains is IdleAction, which means to wait for new records.
   co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
   engine_->on_idle_done();
   co_return std::nullopt;
@@ -666,21 +652,22 @@ Task<CallOutcome<ChangedPage>> QueueRun::read_page(ChangedRequest request) {
 }
 
 Task<void> QueueRun::discover(ChangedRequest request) {
-  if (context_.interrupt.any() && !engine_->deleted()) co_return;
+  if (context_.interrupt.any() && !engine_->deleted()) co_return engine_->on_discovery_failed();
   auto page = co_await read_page(std::move(request));
 
   std::optional<std::int64_t> retry_after_us;
   if (page) {
     if (context_.sink.calls.reads_checkpoint_parts())
       engine_->limit_named_partitions(context_.sink.node.bounds.named_partitions);
-    engine_->on_discovered(*page);
+    const std::string error = page->error;
     last_safe_time_ = page->safe_time;
-    if (page->error.empty()) {
+    engine_->on_discovered(*std::move(page));
+    if (error.empty()) {
       context_.set_absent(false);
-      update_safe_time(page->safe_time);
+      update_safe_time(last_safe_time_);
     }
-    if (page->error.empty() || page->error == kErrorUnknown) co_return;
-    context_.record_error("discovery_failed", "discovery: " + page->error);
+    if (error.empty() || error == kErrorUnknown) co_return;
+    context_.record_error("discovery_failed", "discovery: " + error);
   } else {
     engine_->on_discovery_failed();
     retry_after_us = page.error().retry_after_us;
@@ -689,52 +676,6 @@ Task<void> QueueRun::discover(ChangedRequest request) {
 
   Backoff backoff;
   co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, retry_after_us));
-}
-
-// Reads records from the log. If this node lacks their encryption key, it stops working on the queue, which
-// releases the queue to the nodes that have the key.
-Task<CallOutcome<FetchResponse>> QueueRun::call_fetch(std::vector<FetchRequest> requests) {
-  auto response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
-  if (!response && response.error().cls == CallClass::config)
-    cannot_read_ = RunStop{QueueState::failed, format_error("fetch", response.error())};
-  co_return response;
-}
-
-// Does one read of the log, with retries, for the search for a partition's offset at a given time. Returns
-// nullopt on failure or interruption.
-Task<std::optional<FetchedEntry>> QueueRun::probe(FetchRequest request) {
-  for (int attempt = 1; attempt <= kProbeTries; ++attempt) {
-    const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
-    if (interrupted(context_, lease_)) co_return std::nullopt;
-    std::vector<FetchRequest> requests{request};
-    auto response = co_await call_fetch(std::move(requests));
-    if (response) co_return std::move(response->entries[0]);
-    if (!response.error().retriable) co_return std::nullopt;
-    if (attempt < kProbeTries) co_await context_.interrupt.pause(kProbeWaitUs << (attempt - 1));
-  }
-  co_return std::nullopt;
-}
-
-Task<void> QueueRun::seek(SeekAction action) {
-  Seek search(action.partition, action.bounds, action.t);
-  std::uint64_t log_start = action.bounds.log_start;
-  while (!search.finished()) {
-    auto entry = co_await probe(search.request());
-    // Work on the queue is ending, so the search for the offset needs no result.
-    if (interrupted(context_, lease_)) co_return;
-    if (!entry || entry->high_watermark == 0 || (entry->id && action.id && *entry->id != *action.id)) {
-      search.give_up();  // reading the log failed, or the partition was deleted
-    } else {
-      log_start = std::max(log_start, entry->log_start);
-      search.on_response(*entry);
-    }
-  }
-
-  // The search for the first offset at a given time counts as failed if retention has meanwhile advanced the
-  // partition's start to its result. Earlier matching records may have been removed, and accepting the result
-  // would hide their loss.
-  const bool overtaken = log_start > action.bounds.log_start && search.result() <= log_start;
-  engine_->on_seek_done(action.seek, overtaken ? std::nullopt : search.result());
 }
 
 // Waits for a permit to read the log, and for room in the memory budget. The budget is checked after the
@@ -750,31 +691,58 @@ Task<AsyncSemaphore::Permit> QueueRun::acquire_read_permit() {
   }
 }
 
-Task<void> QueueRun::fetch(FetchAction action) {
-  const AsyncSemaphore::Permit permit = co_await acquire_read_permit();
-  if (interrupted(context_, lease_)) {
-    engine_->on_fetch_failed(action.call);
-    co_return;
+Task<std::optional<RunStop>> QueueRun::read(ReadRequest request) {
+  CallOutcome<ReadResponse> response;
+  {
+    const AsyncSemaphore::Permit permit = co_await acquire_read_permit();
+    if (interrupted(context_, lease_)) {
+      engine_->on_read_failed();
+      co_return std::nullopt;
+    }
+
+    response = co_await context_.sink.calls.read(context_.queue, std::move(request));
+    context_.sink.shared.metrics.count_fetch(context_.sink.tenant, context_.queue, response.has_value());
+    if (response) {
+      // The next reader checks the memory budget as soon as it gets the permit.
+      engine_->on_read(*std::move(response));
+      context_.report_memory(engine_->buffered_weight());
+      co_return std::nullopt;
+    }
   }
 
-  auto response = co_await call_fetch(std::move(action.requests));
-  const SinkContext& sink = context_.sink;
-  sink.shared.metrics.count_fetch(sink.tenant, context_.queue, response.has_value());
+  engine_->on_read_failed();
+  co_return co_await after_failed_read(std::move(response.error()));
+}
+
+Task<std::optional<RunStop>> QueueRun::fetch_gaps(std::vector<FetchRequest> requests) {
+  const FetchRequest first = requests.front();
+  CallOutcome<FetchResponse> response;
+  {
+    const AsyncSemaphore::Permit permit = co_await context_.sink.shared.reads.acquire();
+    response = co_await context_.sink.calls.fetch(context_.queue, std::move(requests));
+  }
+  context_.sink.shared.metrics.count_fetch(context_.sink.tenant, context_.queue, response.has_value());
+  if (!response) {
+    engine_->on_read_failed();
+    co_return co_await after_failed_read(std::move(response.error()));
+  }
+
+  engine_->on_fetched(*response);
+  if (const std::string why = unexplained_gap(first, response->entries.front()); !why.empty())
+    context_.record_error("fetch_failed", "fetch: " + why);
+  co_return std::nullopt;
+}
+
+// Reports the error and backs off. If this node lacks an encryption key, it stops working on the queue
+// instead, which releases the queue to the nodes that have the key.
+Task<std::optional<RunStop>> QueueRun::after_failed_read(CallError error) {
+  const std::string message = format_error("fetch", error);
+  context_.record_error("fetch_failed", message);
+  if (error.cls == CallClass::config) co_return RunStop{QueueState::failed, message};
 
   Backoff backoff;
-  if (response) {
-    const std::string wait = retriable_entry_error(*response);
-    engine_->on_fetched(action.call, std::move(*response));
-    context_.report_memory(engine_->buffered_weight());
-    if (wait.empty()) co_return;
-    fetch_wait_us_ = backoff.next_us(context_.sink.random, std::nullopt);
-    context_.record_error("fetch_failed", "fetch: " + wait);
-    co_return;
-  }
-
-  engine_->on_fetch_failed(action.call);
-  fetch_wait_us_ = backoff.next_us(context_.sink.random, response.error().retry_after_us);
-  context_.record_error("fetch_failed", format_error("fetch", response.error()));
+  co_await context_.interrupt.pause(backoff.next_us(context_.sink.random, error.retry_after_us));
+  co_return std::nullopt;
 }
 
 void QueueRun::update_safe_time(std::int64_t safe_time) {

@@ -53,11 +53,10 @@ class QueueRun {
   Task<std::optional<RunStop>> write_checkpoint(Checkpoint checkpoint);
   Task<void> discover(ChangedRequest request);
   Task<CallOutcome<ChangedPage>> read_page(ChangedRequest request);
-  Task<void> seek(SeekAction action);
-  Task<std::optional<FetchedEntry>> probe(FetchRequest request);
   Task<AsyncSemaphore::Permit> acquire_read_permit();
-  Task<CallOutcome<FetchResponse>> call_fetch(std::vector<FetchRequest> requests);
-  Task<void> fetch(FetchAction action);
+  Task<std::optional<RunStop>> read(ReadRequest request);
+  Task<std::optional<RunStop>> fetch_gaps(std::vector<FetchRequest> requests);
+  Task<std::optional<RunStop>> after_failed_read(CallError error);
 
   // These methods account for records that never reach S3: those skipped because they precede the sink's
   // starting point, and those lost because they left the log before they were copied. They run after each
@@ -79,7 +78,8 @@ class QueueRun {
   // These methods end this node's work on the queue.
   RunStop end_for_missing_queue();
   Task<void> free_records();
-  void begin_drain();
+  Task<void> begin_drain();
+  Task<bool> log_has_buffered_records();
   Task<void> finish_drain();
 
   // These methods update the queue's status and its lag.
@@ -88,8 +88,7 @@ class QueueRun {
   void report_lag();
 
   // Runs a call of the WindowEngine that visits all of the queue's partitions, on an encoding thread if they
-  // are many. No read of the log may be in flight, because its completion would use the engine at the same
-  // time.
+  // are many.
   Task<void> run_long(std::function<void()> work) {
     return context_.sink.run_for_partitions(context_.row.partitions, std::move(work));
   }
@@ -133,9 +132,6 @@ class QueueRun {
   // the sink's first read. They are obsolete once the sink has stored each partition's start offset.
   bool early_removals_left_ = false;
   bool acted_ = false;  // true if the last step() had work to do, such as a read, an upload or a commit
-  std::optional<std::int64_t> fetch_wait_us_;  // how long to back off, if a read of the log has just failed
-  // Set if this node cannot read the queue, for lack of an encryption key.
-  std::optional<RunStop> cannot_read_;
 };
 
 }  // namespace queen::sink

@@ -117,7 +117,7 @@ TEST(Documents, ATombstoneWithAnyByteChangedIsValidOrEmpty) {
     std::string changed = text;
     changed[change / 256] = static_cast<char>(change);
     for (const ChangedRow& row : parse_tombstone("k", changed).partitions)
-      EXPECT_TRUE(row.id && static_cast<std::int64_t>(row.log_start) <= row.last_offset + 1) << changed;
+      EXPECT_LE(static_cast<std::int64_t>(row.log_start), row.last_offset + 1) << changed;
   }
 }
 

@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "s3/digests.h"
+#include "sink/window/window_buffer.h"
 
 namespace queen::sink::object_builder_test {
 namespace {
@@ -15,13 +16,17 @@ ObjectSpec spec_of(const WindowFormat& format) {
   return {format, kPath, Align::hour, "1.2.3"};
 }
 
-WindowPlan sample_plan() {
-  WindowPlan plan;
-  plan.bounds = {3, 3'600'000'000, 7'200'000'000};
-  plan.partitions.push_back({"a", {{5, 3'600'000'001, "t1", "42.00"}, {6, 3'600'000'002, "t2", ""}}});
-  plan.partitions.push_back({"b/1", {{0, 3'600'000'003, "t3", "{}"}}});
+WindowPlan sample_plan(const RecordView& second = {6, 3'600'000'002, "t2", ""}) {
+  const auto blocks = std::make_shared<RecordBlocks>();
+  const auto append = [&](Pid pid, RecordView record) { return blocks->add(pid, {&record, 1}); };
+  detail::WindowBuffer buffer;
+  buffer.add({append({1}, {5, 3'600'000'001, "t1", "42.00"}), append({1}, second),
+              append({2}, {0, 3'600'000'003, "t3", "{}"})},
+             blocks);
+
+  const auto name_of = [](Pid pid) { return std::string_view(pid.value == 1 ? "a" : "b/1"); };
+  WindowPlan plan = buffer.take_window({3, 3'600'000'000, 7'200'000'000}, name_of);
   plan.lost = {{"c", 1, 2}};
-  plan.records = 3;
   return plan;
 }
 
@@ -79,9 +84,7 @@ TEST(ObjectBuilder, GivesTheSameBytesTwice) {
 }
 
 TEST(ObjectBuilder, PropagatesWriterErrors) {
-  WindowPlan plan = sample_plan();
-  plan.partitions[0].records.append({{5, 3'600'000'002, "t1", "1"}});
-  const auto built = build_object(plan, 0, spec_of(kPlain));
+  const auto built = build_object(sample_plan({5, 3'600'000'001, "t1", "1"}), 0, spec_of(kPlain));
   ASSERT_FALSE(built);
   EXPECT_EQ(built.error().code, Errc::invalid);
   EXPECT_NE(built.error().what.find("offset 5"), std::string::npos) << built.error().what;

@@ -28,41 +28,15 @@ TEST(BrokerAdapter, ErrorsUseThePublicHttpStatus) {
   }
 }
 
-TEST(BrokerAdapter, RecordsHoldNoBufferOfTheBroker) {
-  auto first = std::make_shared<const Bytes>("id-1{\"a\":1}");
-  auto second = std::make_shared<const Bytes>("id-2{\"a\":2}");
-  query::Messages messages;
-  messages.buffers = {first, second};
-  query::Message one;
-  one.offset = 7;
-  one.ts_us = 9;
-  one.transaction_id = std::string_view(*first).substr(0, 4);
-  one.payload = std::string_view(*first).substr(4);
-  messages.messages.push_back(one);
-  const RecordList records = records_of(messages);
-  messages = {};
-  second.reset();
-  ASSERT_EQ(records.size(), 1U);
-  EXPECT_EQ(first.use_count(), 1);
-  EXPECT_EQ(records.front().payload, "{\"a\":1}");
-}
+TEST(BrokerAdapter, ANullPayloadIsEmptyAndADecryptedOneIsKept) {
+  const Uuid incarnation;
+  query::Message message;
+  message.payload = "{\"encrypted\":1}";
+  message.encrypted = true;
+  EXPECT_EQ(record_of(message, incarnation).payload, message.payload);
 
-TEST(BrokerAdapter, CopiesNullAndDecryptedPayloads) {
-  query::Messages messages;
-  query::Message null;
-  null.transaction_id = "outside of any buffer";
-  null.null_payload = true;
-  query::Message decrypted;
-  decrypted.transaction_id = "id";
-  decrypted.payload = "{\"encrypted\":1}";
-  decrypted.encrypted = true;
-  messages.messages = {null, decrypted};
-  const auto records = records_of(messages);
-  EXPECT_EQ(records.front().payload, "");
-  EXPECT_EQ(records.front().transaction_id, "outside of any buffer");
-  EXPECT_NE(records.front().transaction_id.data(), null.transaction_id.data())
-      << "copied, so that it outlives the response";
-  EXPECT_EQ(records.back().payload, "{\"encrypted\":1}");
+  message.null_payload = true;
+  EXPECT_EQ(record_of(message, incarnation).payload, "");
 }
 
 TEST(Backoff, DoublesToAMinuteAndObeysRetryAfterExactly) {

@@ -355,16 +355,16 @@ TEST(Requests, MemoryStaysWithinTheBudgetAtTheEndOfAnHourOverABucketThatHangs) {
   EXPECT_TRUE(env.run_until(all_moved, 600 * kSecond));
 }
 
-// In-flight fetches are not charged to the budget, so they are limited to a fraction of it.
-TEST(Requests, FetchesUseAtMostASixteenthOfTheBudget) {
+// In-flight reads are not charged to the budget, so they are limited to a fraction of it.
+TEST(Requests, ReadsUseAtMostASixteenthOfTheBudget) {
   TestEnv env;
   for (int i = 0; i < 100; ++i) env.broker.push("orders", "p" + std::to_string(i), "1");
   NodeSettings settings = quick_node();
   settings.memory_bytes = 64ULL << 20;
   ManagerNode node(env, unit_of({"orders"}), "node-1@a", settings);
   ASSERT_TRUE(env.run_until([&] { return pointer_of(env, "orders") >= 1; }, 300 * kSecond));
-  EXPECT_LE(env.broker.peak_fetch_bytes * settings.fetch_concurrency, settings.memory_bytes / 16);
-  EXPECT_GT(env.broker.peak_fetch_bytes * settings.fetch_concurrency, settings.memory_bytes / 32);
+  EXPECT_LE(env.broker.peak_read_bytes * settings.fetch_concurrency, settings.memory_bytes / 16);
+  EXPECT_GT(env.broker.peak_read_bytes * settings.fetch_concurrency, settings.memory_bytes / 32);
 }
 
 TEST(Lag, GrowsWhileTheBucketHangs) {

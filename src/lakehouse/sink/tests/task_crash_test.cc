@@ -94,12 +94,12 @@ TEST(QueueTaskCrash, FinishedUploadIsCommittedWithoutReadOrPut) {
   push_rides(env, 7);
   run_and_crash(env, CrashPoint::after_upload);
   const auto puts = env.store.puts().size();
-  const auto fetches = env.broker.fetch_calls;
+  const auto reads = env.broker.read_calls;
   env.broker.latency_us = kSecond;  // delays the next window's reads until after the assertions
   Node node(env, quick_node(), hourly_unit());
   ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
   EXPECT_EQ(env.store.puts().size(), puts);
-  EXPECT_EQ(env.broker.fetch_calls, fetches);
+  EXPECT_EQ(env.broker.read_calls, reads);
   const auto pointer = parse_committed(env.broker.live(committed_key("default", kQueue))->value);
   const auto manifest = parse_manifest(*env.store.object(manifest_key(env.path(), 1)));
   EXPECT_EQ(pointer->records, manifest->records);

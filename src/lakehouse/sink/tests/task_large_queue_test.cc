@@ -104,18 +104,17 @@ TEST_F(LargeQueue, KeepsNamesUntilEveryNodeReadsPartsAndThenContinuesFromThem) {
   EXPECT_EQ(parts().size(), 5U);
 }
 
-TEST_F(LargeQueue, ADamagedPartIsReplacedWithoutRereadingIdlePartitions) {
+TEST_F(LargeQueue, ADamagedPartIsReplacedWithoutRereadingAnything) {
   restart();
   store.insert(parts().at(0), store.object(parts().at(1)).value());
-  log().entries_fetched = 0;
+  log().records_read = 0;
   restart();
-  EXPECT_EQ(log().entries_fetched, settings.bounds.named_partitions.get());
+  EXPECT_EQ(log().records_read, 0U);
   commit_windows(1);
   EXPECT_EQ(parts().size(), 10U);
   EXPECT_TRUE(check_lake().ok()) << check_lake().text();
 }
 
-// The partitions of the first page get rows, because that page sets the starting point.
 class LargeQueueFromLatest : public LargeQueue {
  protected:
   LargeQueueFromLatest() {
@@ -124,7 +123,7 @@ class LargeQueueFromLatest : public LargeQueue {
     unit.start = StartFrom::latest;
     restart();
     EXPECT_EQ(node->row().records_skipped, 1700U);
-    EXPECT_EQ(parts().size(), 1U);
+    EXPECT_EQ(parts().size(), 9U);
     node.reset();
   }
 };

@@ -224,16 +224,22 @@ TEST(QueueTaskLayouts, EveryWriterWritesWhatAPushAccepts) {
                                   std::string(1 << 20, ' ') + "1"};
   std::vector<std::string> sorted(std::begin(names), std::end(names));
   std::sort(sorted.begin(), sorted.end());
-  WindowPlan plan;
-  plan.bounds = {1, 0, kHour};
-  for (const std::string& name : sorted) {
+  const auto blocks = std::make_shared<RecordBlocks>();
+  std::vector<Append> appends;
+  for (std::uint64_t i = 0; i < sorted.size(); ++i) {
     std::vector<RecordView> records;
-    for (const std::string& payload : payloads) records.push_back({records.size(), 1, name, payload});
+    for (const std::string& payload : payloads) records.push_back({records.size(), 1, sorted[i], payload});
     records.push_back({records.size(), 1, "", ""});
     records.push_back({records.size(), 1, "t", "\x02\xff\xfe{"});
-    records.push_back({0, 2, "again", "1"});  // a recreated partition
-    plan.partitions.push_back({name, RecordList(records)});
+    appends.push_back(blocks->add(Pid{i}, records));
+    const RecordView recreated{0, 2, "again", "1"};
+    appends.push_back(blocks->add(Pid{i}, {&recreated, 1}));
   }
+  detail::WindowBuffer buffer;
+  buffer.add(std::move(appends), blocks);
+  const WindowPlan plan =
+      buffer.take_window({1, 0, kHour}, [&](Pid pid) { return std::string_view(sorted[pid.value]); });
+
   for (const lake::Kind kind : {kText, kParquetZstd, kParquetSnappy}) {
     for (const Layout layout : {Layout::merged, Layout::per_partition}) {
       for (std::size_t i = 0; i < object_count(plan, layout); ++i) {

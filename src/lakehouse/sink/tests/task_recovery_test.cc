@@ -296,7 +296,7 @@ TEST(DeletedQueue, CommitsWhatWasReadAndRecordsTheRestAsLostEvenDuringAStop) {
     settings.safe_guard_us = 5 * kSecond;
     push(env, "read", read);
     push(env, "unread", 3);
-    env.broker.at(kQueue).entry_errors["unread"] = "BUSY";
+    env.broker.at(kQueue).damaged.insert("unread");
     Node node(env, settings);
     env.run_for(2 * kSecond);
     env.broker.queues.erase(kQueue);

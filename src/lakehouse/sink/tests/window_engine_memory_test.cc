@@ -1,8 +1,6 @@
 // Tests that a backlog many times larger than the memory budget is processed within it.
 #include <gtest/gtest.h>
 
-#include <ctime>
-
 #include "sink/tests/support/fake_log.h"
 #include "sink/window/window_engine.h"
 
@@ -16,13 +14,11 @@ const std::string kPayload(1000, '1');
 void expect_shipped_within_budget(FakeLog& log, std::size_t records) {
   log.tick(100 * kSecond);
   EngineSettings settings = small_windows();
-  settings.fetch_calls_max = 1;
-  settings.fetch_entries_max = kCallBytes / kFetchEntryBytesMin;
-  settings.fetch_call_bytes_max = kCallBytes;
+  settings.read_bytes_max = kCallBytes;
   Driver driver(log, settings);
   for (int step = 0; step < 100'000 && driver.idles == 0; ++step) {
     driver.settle(1);
-    ASSERT_LE(driver.engine().buffered_weight(), kBudget + 3 * kCallBytes);
+    ASSERT_LE(driver.engine().buffered_weight(), kBudget + kCallBytes + 2 * kPayload.size());
     if (driver.engine().buffered_weight() > kBudget) driver.engine().force_close();
   }
   const auto shipped = driver.all_shipped();
@@ -34,46 +30,32 @@ void expect_shipped_within_budget(FakeLog& log, std::size_t records) {
   }
 }
 
-// No window can close before each partition was read once, and that alone is ten budgets.
 TEST(Backlog, ManyPartitionsStayWithinTheBudget) {
   FakeLog log;
   for (int i = 0; i < 3000; ++i) log.push("p" + std::to_string(i % 500), kPayload);
   expect_shipped_within_budget(log, 3000);
 }
 
-// Each read takes the quiet partitions much further in time than the busy one.
 TEST(Backlog, SkewedPartitionsStayWithinTheBudget) {
   FakeLog log;
   for (int i = 0; i < 4000; ++i) log.push(i % 4 != 0 ? "busy" : "p" + std::to_string(i % 40), kPayload);
   expect_shipped_within_budget(log, 4000);
 }
 
-// Ships one record of each partition in many small steps and windows. Returns the processor time.
-std::clock_t ship_partitions(std::size_t count) {
+TEST(Backlog, ListsEachPartitionAndReadsEachRecordOnce) {
+  constexpr std::size_t kPartitions = 1'000;
   FakeLog log;
-  for (std::size_t i = 0; i < count; ++i) log.push("p" + std::to_string(i));
+  for (std::size_t i = 0; i < kPartitions; ++i) log.push("p" + std::to_string(i));
   log.tick(100 * kSecond);
   EngineSettings settings = small_windows();
-  settings.discovery_page = 10;
-  settings.fetch_entries_max = 2;
-  settings.target_bytes = 4000;
-  settings.checkpoint_every = 0;
+  settings.read_bytes_max = settings.target_bytes = 4000;
   Driver driver(log, settings);
-  const std::clock_t start = std::clock();
-  driver.settle(100'000);
-  const std::clock_t time = std::clock() - start;
-  const auto shipped = driver.all_shipped();
-  EXPECT_EQ(shipped.size(), count);
-  EXPECT_EQ(std::set(shipped.begin(), shipped.end()).size(), count);
-  EXPECT_GT(driver.windows.size(), count / 50);
-  EXPECT_LE(driver.passes.size(), 3U);
-  return time;
-}
+  driver.settle();
 
-// Linear time gives a factor of 32, and quadratic time one of 1,024.
-TEST(Backlog, TakesLinearTimeInItsPartitionsAndFewPasses) {
-  const std::clock_t few = ship_partitions(300);
-  EXPECT_LT(ship_partitions(32 * 300), 250 * few);
+  EXPECT_EQ(driver.all_shipped().size(), kPartitions);
+  EXPECT_GT(driver.windows.size(), kPartitions / 50);
+  EXPECT_EQ(log.rows_listed, kPartitions);
+  EXPECT_EQ(log.records_read, kPartitions);
 }
 
 TEST(Backlog, OnlyTheStepsThatCloseAWindowAreAnnouncedAsLong) {

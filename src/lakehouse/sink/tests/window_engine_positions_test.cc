@@ -1,8 +1,7 @@
-// Tests initial read positions, loss detection and recreated partitions.
+// Tests initial positions, gaps, loss detection and recreated partitions.
 #include <gtest/gtest.h>
 
 #include "sink/tests/support/fake_log.h"
-#include "sink/window/partition_table.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink::test::window_engine_positions_test {
@@ -14,14 +13,6 @@ EngineSettings latest() {
   auto settings = small_windows();
   settings.start = StartFrom::latest;
   return settings;
-}
-
-// The offset at which `partition` was first read, if any.
-std::optional<std::uint64_t> first_read(const Driver& driver, const std::string& partition) {
-  for (const FetchAction& call : driver.fetches)
-    for (const FetchRequest& request : call.requests)
-      if (request.partition == partition) return request.offset;
-  return std::nullopt;
 }
 
 // A log of ten records of partition `a`, all older than the pointer, and a driver restored at k = 1.
@@ -42,39 +33,35 @@ struct Restored {
   }
 };
 
+// Returns the losses of the next window, after retention has removed all ten committed records and the sink
+// has started with a checkpoint at offset 7. The driver does not search the lake, so it reports all that it
+// doubts.
+std::vector<LostRange> doubted_after(const std::optional<Uuid>& id, std::uint64_t checkpoint_k = 1) {
+  Restored at(small_windows());
+  at.log.trim("a", 10);
+  at.start({{"a", 7, id}}, checkpoint_k);
+  at.log.push("a");
+  at.driver->idle_for(80 * kSecond);
+  return at.driver->windows.at(0).lost;
+}
+
 TEST(Positions, ACheckpointEntryOfTheSameOrAnUnknownIdGivesTheOffset) {
-  for (const bool known : {true, false}) {
-    Restored at(small_windows());
-    const auto id = at.log.partitions.at("a").id;
-    at.start({{"a", 7, known ? std::optional(id) : std::nullopt}});
-    EXPECT_EQ(first_read(*at.driver, "a"), 7U);
-  }
+  EXPECT_EQ(doubted_after(Uuid{{1}}), (std::vector<LostRange>{{"a", 7, 9}}));
+  EXPECT_EQ(doubted_after(std::nullopt), (std::vector<LostRange>{{"a", 7, 9}}));
 }
 
 TEST(Positions, IgnoresACheckpointOfAnotherIncarnation) {
-  Restored at(small_windows());
-  Uuid other;
-  other.bytes[15] = 9;
-  at.log.trim("a", 2);
-  at.start({{"a", 7, other}});
-  EXPECT_EQ(first_read(*at.driver, "a"), 2U);
-  at.log.push("a");
-  at.driver->idle_for(80 * kSecond);
-  ASSERT_EQ(at.driver->windows.size(), 1U);
-  EXPECT_TRUE(at.driver->windows[0].lost.empty());
+  EXPECT_TRUE(doubted_after(Uuid{{9}}).empty());
 }
 
 TEST(Positions, ACheckpointAheadOfTheCommitIsIgnored) {
-  Restored at(small_windows());
-  at.start({{"a", 7, std::nullopt}}, 2);
-  EXPECT_EQ(first_read(*at.driver, "a"), 0U);
+  EXPECT_TRUE(doubted_after(std::nullopt, 2).empty());
 }
 
 TEST(Positions, ACheckpointBelowTheStartOfTheLogIsClampedAndTheRestIsLostOnce) {
   Restored at(small_windows());
   at.log.trim("a", 6);
   at.start({{"a", 4, std::nullopt}});
-  EXPECT_EQ(first_read(*at.driver, "a"), 6U);
   at.log.push("a");
   at.driver->idle_for(80 * kSecond);
   at.log.push("a");
@@ -84,44 +71,40 @@ TEST(Positions, ACheckpointBelowTheStartOfTheLogIsClampedAndTheRestIsLostOnce) {
   EXPECT_TRUE(at.driver->windows[1].lost.empty());
 }
 
-TEST(Positions, LatestSkipsWhatIsColdAndSeeksTheRest) {
+TEST(Positions, ANewOwnerReadsFromTheEndOfTheLake) {
   FakeLog log;
   log.push("cold");
-  log.tick(10 * kSecond);
-  log.push("warm");
-  const std::int64_t t = log.now + 1;
   log.push("warm");
   Driver driver(log, latest());
-  driver.committed = Committed{4, t, "", 0, 0, 0};
+  driver.committed = Committed{4, log.push("warm"), "", 0, 0, 0};
   driver.restart();
-  log.tick(10 * kSecond);
   driver.settle();
-  EXPECT_EQ(driver.seeks, 1U);
-  EXPECT_EQ(first_read(driver, "warm"), 1U);
-  EXPECT_EQ(first_read(driver, "cold"), std::nullopt);
   log.push("cold");
-  driver.idle_for(10 * kSecond);
-  EXPECT_EQ(first_read(driver, "cold"), 1U);
+  driver.idle_for(80 * kSecond);
+
+  EXPECT_EQ(driver.all_shipped(), (Pairs{{"cold", 1}, {"warm", 1}}));
+  EXPECT_EQ(log.records_read, 2U);
+  EXPECT_TRUE(driver.fetches.empty());
 }
 
-TEST(Positions, AFailedSeekReadsFromTheStartOfTheLog) {
+// The new owner's node has yet to apply records that the lake already has.
+TEST(Positions, AreLocatedAgainUntilTheNodeHasReachedTheEndOfTheLake) {
   FakeLog log;
-  log.push("warm");
-  log.push("warm");
-  Driver driver(log, latest());
-  driver.committed = Committed{4, log.now, "", 0, 0, 0};
+  log.push("a");
+  Driver driver(log, small_windows());
+  driver.committed = Committed{4, log.now + 10 * kSecond, "", 0, 0, 0};
   driver.restart();
-  driver.take();
-  driver.perform(0);
-  driver.take();
-  const auto at = std::find_if(driver.pending.begin(), driver.pending.end(),
-                               [](const Action& a) { return std::holds_alternative<SeekAction>(a); });
-  ASSERT_NE(at, driver.pending.end());
-  const auto seek = std::get<SeekAction>(*at).seek;
-  driver.pending.erase(at);
-  driver.engine().on_seek_done(seek, std::nullopt);
   driver.settle();
-  EXPECT_EQ(first_read(driver, "warm"), 0U);
+  EXPECT_FALSE(driver.engine().positions_known());
+
+  log.push("a");
+  log.push("b");
+  log.tick(10 * kSecond);
+  log.push("a");
+  driver.idle_for(80 * kSecond);
+  EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 2}}));
+  EXPECT_TRUE(driver.fetches.empty());
+  EXPECT_TRUE(driver.all_lost().empty());
 }
 
 TEST(Positions, LatestWithoutAPointerStartsAboveWhatItSkips) {
@@ -129,23 +112,19 @@ TEST(Positions, LatestWithoutAPointerStartsAboveWhatItSkips) {
   log.push("old");
   Driver driver(log, latest());
   driver.settle();
-  EXPECT_EQ(driver.seeks, 0U);
   // The record that is skipped is timestamped at the page's safeTime.
   EXPECT_EQ(driver.engine().status().complete_through, log.now + 1);
   log.push("old");
   log.push("new");
   driver.idle_for(80 * kSecond);
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"new", 0}, {"old", 1}}));
-  EXPECT_EQ(driver.seeks, 0U) << "a partition that is younger than the run is read from its start";
 }
 
 TEST(Lost, RetentionThatOvertakesARead) {
   FakeLog log;
   for (int i = 0; i < 10; ++i) log.push("a");
   Driver driver(log, small_windows());
-  driver.take();
-  driver.perform(0);
-  driver.take();
+  driver.run_to<ReadAction>();
   log.trim("a", 4);  // after discovery, before the read
   driver.settle();
   driver.idle_for(10 * kSecond);
@@ -164,14 +143,11 @@ TEST(Lost, DiscoveryThatShowsALaterStart) {
   log.push("a");
   log.trim("a", 3);
   driver.idle_for(80 * kSecond);
-  std::vector<LostRange> lost;
-  for (const Shipped& window : driver.windows)
-    lost.insert(lost.end(), window.lost.begin(), window.lost.end());
-  EXPECT_EQ(lost, (std::vector<LostRange>{{"a", 1, 2}}));
+  EXPECT_EQ(driver.all_lost(), (std::vector<LostRange>{{"a", 1, 2}}));
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 3}}));
 }
 
-// A trim during a fetch makes the response skip offsets without an error.
+// The log lacks records that no retention has removed.
 TEST(Lost, OffsetGapCountsOnceAndOnlyIfUncommitted) {
   Restored at(small_windows());
   at.driver->restart();
@@ -188,15 +164,75 @@ TEST(Lost, OffsetGapCountsOnceAndOnlyIfUncommitted) {
   EXPECT_EQ(at.driver->windows[0].records, (Pairs{{"a", 10}, {"a", 12}}));
 }
 
-TEST(Lost, APositionAboveTheLogComesDownToTheHighWatermark) {
+// The log cannot locate the end of the lake, because the first record after it is missing.
+TEST(Lost, AMissingRecordAtTheEndOfTheLakeIsFoundBehindTheCommittedOnes) {
+  Restored at(small_windows());
+  at.log.records_per_response = 3;
+  at.log.push("a");
+  at.log.push("a");
+  auto& records = at.log.partitions.at("a").records;
+  records.erase(records.begin() + 10);
+  at.start({{"a", 2, std::nullopt}});
+  at.driver->idle_for(80 * kSecond);
+
+  EXPECT_EQ(at.driver->all_lost(), (std::vector<LostRange>{{"a", 10, 10}}));
+  EXPECT_EQ(at.driver->all_shipped(), (Pairs{{"a", 11}}));
+}
+
+TEST(Lost, RetentionThatRemovesTheLastRecordsOfManyPartitions) {
+  FakeLog log;
+  for (int i = 0; i < 10; ++i) log.push("p" + std::to_string(i));
+  auto settings = small_windows();
+  settings.fetch_entries_max = 4;
+  Driver driver(log, settings);
+  driver.run_to<ReadAction>();
+  for (int i = 1; i < 10; ++i) log.trim("p" + std::to_string(i), 1);
+  driver.idle_for(10 * kSecond);
+
+  EXPECT_EQ(driver.fetches.size(), 3U);
+  ASSERT_EQ(driver.windows.size(), 1U);
+  EXPECT_EQ(driver.windows[0].lost.size(), 9U);
+}
+
+TEST(Gap, HoldsTheWindowBackUntilAFetchExplainsIt) {
+  FakeLog log;
+  log.push("a");
+  log.push("b");
+  log.tick(100 * kSecond);
+  Driver driver(log, small_windows());
+  driver.run_to<ReadAction>();
+  log.forget("a");
+  log.damaged = {"a"};
+  driver.idle_for(100 * kSecond);
+  EXPECT_TRUE(driver.windows.empty());
+
+  log.damaged.clear();
+  driver.idle(kSecond);
+  ASSERT_EQ(driver.windows.size(), 1U);
+  EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"a", 0, 0}}));
+}
+
+TEST(Gap, WithARecordThatIsInTheLogStopsTheEngine) {
+  for (const std::size_t missed : {0, 1}) {  // before another record, and the partition's last
+    FakeLog log;
+    const std::array times{log.push("a"), log.push("a")};
+    log.tick(100 * kSecond);
+    log.missed = {times.at(missed)};
+    Driver driver(log, small_windows());
+    driver.idle_for(10 * kSecond);
+
+    EXPECT_EQ(driver.engine().contradiction(),
+              "a read has passed offset " + std::to_string(missed) + " of partition a, which is in the log");
+    EXPECT_TRUE(driver.windows.empty());
+  }
+}
+
+TEST(Positions, ACheckpointAboveTheLogHidesNoNewRecord) {
   Restored at(small_windows());
   at.start({{"a", 15, std::nullopt}});
-  for (int i = 0; i < 3; ++i) at.log.push("a");
+  at.log.push("a");
   at.driver->idle_for(80 * kSecond);
-  EXPECT_TRUE(at.driver->all_shipped().empty());  // offsets 10..12: the pointer says they are committed
-  for (int i = 0; i < 5; ++i) at.log.push("a");
-  at.driver->idle_for(80 * kSecond);
-  EXPECT_EQ(at.driver->all_shipped(), (Pairs{{"a", 15}, {"a", 16}, {"a", 17}}));
+  EXPECT_EQ(at.driver->all_shipped(), (Pairs{{"a", 10}}));
 }
 
 // The old incarnation has two buffered and two unread records when it is deleted.
@@ -211,22 +247,11 @@ TEST(Incarnation, OldRecordsShipFirstUnreadOnesAreLostAndTheNewOneIsReadFromItsS
     driver.settle();
     log.push("a");
     log.push("a");
-    // Discovery learns of four records, the reads fail, and the partition is recreated.
-    driver.engine().on_idle_done();
-    driver.pending.clear();
-    driver.take();
-    driver.perform(0);
-    driver.take();
-    const auto call = std::get<FetchAction>(driver.pending.at(0)).call;
+    driver.run_to<ReadAction>();  // discovery has learnt of four records
     log.recreate("a");
     for (int i = 0; i < made; ++i) log.push("a");
-    driver.pending.clear();
-    driver.engine().on_fetch_failed(call);
-    log.entry_errors["a"] = "HELD";
     driver.settle();
-    driver.idle(2 * kSecond);  // discovery names the new id while reads still fail
-    log.entry_errors.clear();
-    driver.idle_for(10 * kSecond);
+    driver.idle(10 * kSecond);
     ASSERT_EQ(driver.windows.size(), 1U);
     Pairs want{{"a", 0}, {"a", 1}};
     for (int i = 0; i < made; ++i) want.emplace_back("a", i);
@@ -239,13 +264,11 @@ TEST(Incarnation, OldRecordsShipFirstUnreadOnesAreLostAndTheNewOneIsReadFromItsS
   }
 }
 
-// A fetch returns records of a recreated partition before discovery has reported it.
-TEST(Incarnation, ARecordReadBeforeDiscoveryNamedItsIncarnationShipsOnce) {
+TEST(Incarnation, ARecordPushedBeforeDiscoveryNamedItsIncarnationShipsOnce) {
   FakeLog log;
   log.push("a", "\"old\"");
   Driver driver(log, small_windows());
-  driver.take();
-  driver.perform(0);
+  driver.settle(1);
   log.recreate("a");
   log.push("a", "\"new\"");
   log.push("a", "\"new\"");
@@ -262,22 +285,16 @@ TEST(Incarnation, ALogThatShrankUnderAReadNamesWhatItLost) {
   for (int i = 0; i < 3; ++i) log.push("a");
   log.records_per_response = 1;
   Driver driver(log, small_windows());
-  for (int i = 0; i < 3; ++i) {  // discovery, and two of three records
-    driver.take();
-    driver.perform(0);
-  }
+  driver.settle(3);  // discovery, and two of three records
   log.recreate("a");
   log.push("a");
   driver.settle();
   driver.idle_for(10 * kSecond);
-  std::vector<LostRange> lost;
-  for (const Shipped& window : driver.windows)
-    lost.insert(lost.end(), window.lost.begin(), window.lost.end());
-  EXPECT_EQ(lost, (std::vector<LostRange>{{"a", 2, 2}}));
+  EXPECT_EQ(driver.all_lost(), (std::vector<LostRange>{{"a", 2, 2}}));
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 1}, {"a", 0}}));
 }
 
-// Fetching a deleted partition returns no error, and discovery never reports it again.
+// Reading a deleted partition returns no error, and discovery never reports it again.
 TEST(Incarnation, APartitionDeletedBeforeItsFirstReadHoldsNoWindowBack) {
   FakeLog log;
   log.push("gone");
@@ -303,62 +320,21 @@ TEST(Incarnation, LongerSuccessorIsReadFromItsStart) {
   EXPECT_EQ(driver.windows[0].lost, (std::vector<LostRange>{{"a", 1, 2}}));
 }
 
-// A discovery pass can report a new incarnation while a fetch of the old one is in flight.
-TEST(Incarnation, DiscardsAResponseFromAnOlderGeneration) {
-  detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
-  ChangedRow row{"a", Uuid{}, 4, 0, kEpoch};
-  table.merge(row, page);
-  detail::Partition* a = table.fetch_candidates(2).at(0).second;
-  a->in_flight = true;
-  row.id->bytes[0] = 7;
-  row.last_offset = 0;
-  table.merge(row, page);
-  EXPECT_TRUE(table.fetch_candidates(2).empty());  // one call per partition, also across incarnations
-  FetchedEntry late;
-  late.high_watermark = 5;
-  late.records = {{0, kEpoch - 1, "t", "{}"}};
-  table.apply_fetch(*a, 0, std::move(late), {}, kEpoch);
-  EXPECT_EQ(table.weight(), 0U);
-  EXPECT_EQ(a->next, 0U);
-  EXPECT_EQ(table.fetch_candidates(2).size(), 1U);
-  EXPECT_EQ(table.take_window({1, 0, kEpoch}).lost, (std::vector<LostRange>{{"a", 0, 4}}));
-}
-
-TEST(Incarnation, AnIdIsLearnedForAPartitionThatHadNone) {
-  detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
-  ChangedRow row{"a", std::nullopt, 4, 0, kEpoch};
-  table.merge(row, page);
-  row.id = Uuid{};
-  table.merge(row, page);
-  EXPECT_TRUE(table.take_window({1, 0, kEpoch}).lost.empty());
-  EXPECT_EQ(table.positions(1, 0).positions.at(0).id, Uuid{});
-}
-
-// Buffered records of an older incarnation must not determine the checkpoint position.
 TEST(Incarnation, OlderBufferedRecordsNeverNameAPosition) {
-  detail::PartitionTable table;
-  const detail::PageContext page{kEpoch, 1, true, detail::kNever};
-  ChangedRow row{"a", Uuid{}, 41, 40, kEpoch};
-  table.merge(row, page);
-  detail::Partition* a = table.fetch_candidates(2).at(0).second;
-  const auto fetch = [&](std::uint64_t offset, std::int64_t ts) {
-    FetchedEntry entry;
-    entry.high_watermark = offset + 1;
-    entry.records = {{offset, ts, "t", "{}"}};
-    a->in_flight = true;
-    table.apply_fetch(*a, a->generation, std::move(entry), {}, kEpoch);
-  };
-  fetch(40, kEpoch + 1);
-  row = {"a", Uuid{{1}}, 0, 0, kEpoch + 2};
-  table.merge(row, page);
-  EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  fetch(0, kEpoch + 3);
-  fetch(1, kEpoch + 4);
-  EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 0U);
-  table.take_window({1, 0, kEpoch + 4});
-  EXPECT_EQ(table.positions(1, 0).positions.at(0).offset, 1U);
+  FakeLog log;
+  log.push("other");
+  log.tick(70 * kSecond);
+  log.push("a");
+  log.push("a");
+  log.trim("a", 1);
+  Driver driver(log, small_windows());
+  driver.settle();
+  log.recreate("a");
+  driver.idle(kSecond);
+
+  const Checkpoint checkpoint = driver.engine().checkpoint().value();
+  EXPECT_EQ(checkpoint.positions.at(0), (CheckpointPosition{"a", 0, log.partitions.at("a").id}));
+  EXPECT_EQ(checkpoint.positions.size(), 2U);
 }
 
 }  // namespace

@@ -32,7 +32,6 @@ class Simulation {
     out.target_bytes = 600 + 400 * (seed % 3);
     out.checkpoint_every = 1 + seed % 4;
     out.discovery_page = 1 + seed % 4;
-    out.fetch_entries_max = 1 + seed % 3;
     return out;
   }
   std::size_t below(std::size_t bound) { return random_() % bound; }
@@ -58,31 +57,28 @@ class Simulation {
       default:
         break;
     }
-    driver_.take();
     remember_uploads();
-    if (!driver_.pending.empty()) driver_.perform(below(driver_.pending.size()));
+    if (driver_.pending) driver_.perform();
   }
   void kill_sometimes() {
     if (below(40) == 0) driver_.restart();
   }
   void fail_one() {
-    for (std::size_t i = 0; i < driver_.pending.size(); ++i) {
-      const auto* call = std::get_if<FetchAction>(&driver_.pending[i]);
-      const bool page = std::holds_alternative<DiscoverAction>(driver_.pending[i]);
-      if (call == nullptr && !page) continue;
-      if (call != nullptr) driver_.engine().on_fetch_failed(call->call);
-      if (page) driver_.engine().on_discovery_failed();
-      driver_.pending.erase(driver_.pending.begin() + static_cast<std::ptrdiff_t>(i));
+    if (driver_.take<ReadAction>() != nullptr) {
+      driver_.engine().on_read_failed();
+    } else if (driver_.take<DiscoverAction>() != nullptr) {
+      driver_.engine().on_discovery_failed();
+    } else {
       return;
     }
+    driver_.pending.reset();
   }
   void remember_uploads() {
-    for (const Action& action : driver_.pending)
-      if (const auto* upload = std::get_if<UploadAction>(&action)) {
-        const Shipped plan = shipped_of(*upload->plan);
-        const auto [at, is_new] = first_uploads_.emplace(plan.bounds.k, plan);
-        EXPECT_EQ(at->second, plan) << "window " << plan.bounds.k << " was built twice and differs";
-      }
+    const UploadAction* upload = driver_.take<UploadAction>();
+    if (upload == nullptr) return;
+    const Shipped plan = shipped_of(*upload->plan);
+    const auto [at, is_new] = first_uploads_.emplace(plan.bounds.k, plan);
+    EXPECT_EQ(at->second, plan) << "window " << plan.bounds.k << " was built twice and differs";
   }
   void finish() {
     driver_.engine().set_read_pace(WindowEngine::ReadPace::full);

@@ -1,8 +1,6 @@
 // Tests the commit sequence, and how a new owner redoes a pending intent.
 #include <gtest/gtest.h>
 
-#include <random>
-
 #include "sink/tests/support/fake_log.h"
 #include "sink/window/window_engine.h"
 
@@ -11,20 +9,7 @@ namespace {
 
 // Runs until the engine issues an upload, and leaves it pending.
 Shipped run_to_upload(Driver& driver) {
-  for (int i = 0; i < 10'000; ++i) {
-    driver.take();
-    std::optional<std::size_t> next;
-    for (std::size_t at = 0; at < driver.pending.size(); ++at) {
-      if (const auto* upload = std::get_if<UploadAction>(&driver.pending[at]))
-        return shipped_of(*upload->plan);
-      if (!next || std::holds_alternative<IdleAction>(driver.pending[*next])) next = at;
-    }
-    if (!next) break;
-    if (std::holds_alternative<IdleAction>(driver.pending[*next])) driver.log().tick(kSecond);
-    driver.perform(*next);
-  }
-  ADD_FAILURE() << "no upload came";
-  return {};
+  return shipped_of(*driver.run_to<UploadAction>().plan);
 }
 
 TEST(Commit, GoesIntentUploadCommitCheckpointAndNothingElseMeanwhile) {
@@ -35,15 +20,12 @@ TEST(Commit, GoesIntentUploadCommitCheckpointAndNothingElseMeanwhile) {
   auto settings = small_windows();
   settings.checkpoint_every = 1;
   Driver driver(log, settings);
-  driver.take();
-  driver.perform(0);
-  driver.take();
-  driver.perform(0);
+  driver.settle(2);
   for (const char* step : {"intent", "upload", "commit", "checkpoint"}) {
-    ASSERT_EQ(driver.take(), 1U) << step;
+    driver.take();
     EXPECT_EQ(driver.trace.back(), step);
-    EXPECT_EQ(driver.take(), 0U) << "while the " << step << " is outstanding";
-    driver.perform(0);
+    EXPECT_FALSE(driver.engine().next_action()) << "while the " << step << " is outstanding";
+    driver.perform();
   }
   // The checkpoint names the record that waits for the next window, and the incarnation.
   EXPECT_EQ(driver.checkpoint->positions,
@@ -86,7 +68,7 @@ TEST(Redo, RebuildsTheIdenticalPlanAlthoughTheLogMovedOn) {
   EXPECT_FALSE(driver.engine().status().redo);
 }
 
-TEST(Redo, UnderLatestSeeksAndLeavesOutWhatWasQuietBeforeTheStart) {
+TEST(Redo, UnderLatestLeavesOutWhatWasQuietBeforeTheStart) {
   FakeLog log;
   log.push("quiet");
   log.push("busy");
@@ -98,8 +80,6 @@ TEST(Redo, UnderLatestSeeksAndLeavesOutWhatWasQuietBeforeTheStart) {
   log.push("busy");
   log.push("fresh");
   log.tick(70 * kSecond);
-  driver.pending.clear();
-  driver.engine().on_idle_done();
   const Shipped first = run_to_upload(driver);
   EXPECT_EQ(first.records.size(), 2U);
   log.push("busy");
@@ -107,7 +87,6 @@ TEST(Redo, UnderLatestSeeksAndLeavesOutWhatWasQuietBeforeTheStart) {
   log.tick(10 * kSecond);
   driver.restart();
   driver.settle();
-  EXPECT_GT(driver.seeks, 0U);
   ASSERT_FALSE(driver.windows.empty());
   EXPECT_EQ(driver.windows[0], first);
   driver.idle_for(100 * kSecond);
@@ -157,12 +136,12 @@ TEST(Redo, AFinishedUploadIsCommittedWithoutDiscoveryReadOrUpload) {
   settings.checkpoint_every = 1;
   Driver driver(log, settings);
   run_to_upload(driver);
-  driver.perform(0);  // upload, but do not commit
+  driver.perform();  // upload, but do not commit
   driver.restart();
   driver.trace.clear();
   driver.engine().adopt_finished();
   driver.take();
-  driver.perform(0);
+  driver.perform();
   EXPECT_EQ(driver.trace, (std::vector<std::string>{"commit"}));
   EXPECT_EQ(driver.committed->k, 1U);
   EXPECT_EQ(driver.committed->t_end, driver.intent->bounds.t_end);
@@ -182,7 +161,7 @@ TEST(Redo, AManifestThatLandsBeforeTheFirstPutIsTaken) {
   driver.restart();
   driver.trace.clear();
   EXPECT_EQ(run_to_upload(driver), first);
-  driver.pending.clear();
+  driver.pending.reset();
   driver.engine().adopt_finished();
   driver.settle();
   ASSERT_EQ(driver.windows.size(), 1U);
@@ -203,7 +182,7 @@ TEST(Redo, NextWindowReportsLossAfterAnAdoptedManifest) {
   driver.settle(1);
   log.trim("b", 1);
   run_to_upload(driver);
-  driver.pending.clear();
+  driver.pending.reset();
   driver.engine().adopt_finished();
   log.push("a");
   driver.idle_for(80 * kSecond);
@@ -225,24 +204,34 @@ TEST(Redo, AStaleIntentIsIgnored) {
   EXPECT_FALSE(driver.engine().redo().has_value());
 }
 
-TEST(Plan, IsIndependentOfFetchCompletionOrder) {
+// No later window may report the record, because the first attempt may have uploaded it.
+TEST(Redo, FindsWhatRetentionRemovesDuringItsReads) {
+  FakeLog log;
+  log.push("a");
+  log.push("b");
+  Driver driver(log, small_windows());
+  run_to_upload(driver);
+  log.push("a");
+  log.records_per_response = 1;
+  driver.restart();
+
+  driver.run_to<ReadAction>();
+  log.trim("a", 1);
+  EXPECT_EQ(run_to_upload(driver).lost, (std::vector<LostRange>{{"a", 0, 0}}));
+}
+
+TEST(Plan, IsIndependentOfTheSizeOfTheReads) {
   std::optional<Shipped> want;
-  for (unsigned seed = 0; seed < 10; ++seed) {
+  for (const std::uint64_t records : {1, 3, 1000}) {
     FakeLog log;
     for (int i = 0; i < 200; ++i) log.push("p" + std::to_string(i % 17));
     log.tick(70 * kSecond);
-    log.records_per_response = 3;
-    auto settings = small_windows();
-    settings.fetch_entries_max = 2;
-    Driver driver(log, settings);
-    std::mt19937 random(seed);
-    while (driver.windows.empty()) {
-      driver.take();
-      driver.perform(random() % driver.pending.size());
-    }
-    if (!want) want = driver.windows[0];
-    EXPECT_EQ(driver.windows[0], *want) << "seed " << seed;
-    EXPECT_EQ(want->records.size(), 200U);
+    log.records_per_response = records;
+    Driver driver(log, small_windows());
+    const Shipped plan = run_to_upload(driver);
+    if (!want) want = plan;
+    EXPECT_EQ(plan, *want) << records;
+    EXPECT_EQ(plan.records.size(), 200U);
   }
 }
 
@@ -258,11 +247,11 @@ TEST(Drain, CommitsTheOpenWindowOnceAndStops) {
   driver.idle(10 * kSecond);
   ASSERT_EQ(driver.windows.size(), 1U);
   driver.engine().begin_drain(WindowEngine::FinishOpen::yes);
-  driver.settle();
+  driver.idle(0);
   EXPECT_EQ(driver.windows.size(), 2U);
   EXPECT_TRUE(driver.engine().committed_in_drain());
   EXPECT_EQ(driver.checkpoint->k, 2U);  // queued by that commit
-  EXPECT_EQ(driver.take(), 0U);
+  EXPECT_FALSE(driver.engine().next_action());
 }
 
 TEST(Drain, AbandonsAnOpenWindowThatIsNotWorthIt) {
@@ -274,7 +263,7 @@ TEST(Drain, AbandonsAnOpenWindowThatIsNotWorthIt) {
   log.push("a");
   driver.idle(10 * kSecond);
   driver.engine().begin_drain(WindowEngine::FinishOpen::no);
-  driver.settle();
+  driver.idle(0);
   EXPECT_EQ(driver.windows.size(), 1U);
   driver.restart();
   driver.settle();

@@ -1,4 +1,4 @@
-// Tests window closing, fetch scheduling and discovery.
+// Tests window closing, reads and discovery.
 #include "sink/window/window_engine.h"
 
 #include <gtest/gtest.h>
@@ -40,31 +40,21 @@ TEST(WindowEngine, NeverClosesAboveTheSafeTimeOfTheLastCompletePassLessTheGuard)
   EXPECT_EQ(driver.windows[0].records, (Pairs{{"a", 0}}));
 }
 
-// Fetches return one record at a time, so the slow partition's last timestamp caps the window.
-TEST(WindowEngine, TheSlowestPartitionCapsTheWindow) {
+TEST(WindowEngine, AWindowEndsAtTheFrontier) {
   FakeLog log;
-  const auto first = log.push("slow");
-  log.tick(kSecond);
-  log.push("fast");
-  log.tick(kSecond);
-  log.push("slow");
+  log.push("a");
+  const auto second = log.push("b");
+  log.push("a");
   log.tick(100 * kSecond);
   log.records_per_response = 1;
   Driver driver(log, small_windows());
-  driver.take();
-  driver.perform(0);  // discovery
-  driver.take();
-  ASSERT_EQ(driver.pending.size(), 1U);
-  driver.perform(0);  // slow is known up to its first record, fast is caught up
+  driver.settle(2);  // discovery, and one read
+
   driver.engine().force_close();
-  driver.take();
-  // The cap is the timestamp of slow's first record itself, and nothing lies below it.
-  EXPECT_EQ(driver.intents, 0U);
-  EXPECT_EQ(driver.engine().status().complete_through, std::nullopt);
   driver.settle();
-  ASSERT_FALSE(driver.windows.empty());
-  EXPECT_GT(driver.windows[0].bounds.t_end, first);
-  EXPECT_EQ(driver.all_shipped().size(), 3U);
+  ASSERT_EQ(driver.windows.size(), 2U);
+  EXPECT_EQ(driver.windows[0].bounds.t_end, second);
+  EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 1}, {"b", 0}}));
 }
 
 TEST(WindowEngine, StepsOverSilentHoursAndCrossesNoBoundary) {
@@ -139,12 +129,12 @@ TEST(WindowEngine, APartitionWithoutARecordEmitsNothingAndIdles) {
   driver.settle();
   driver.idle_for(3 * kHour, 60 * kSecond);
   EXPECT_TRUE(driver.windows.empty());
-  EXPECT_TRUE(driver.fetches.empty());
+  EXPECT_EQ(driver.reads, 0U);
   EXPECT_GT(driver.idles, 100U);
   EXPECT_LT(driver.engine().status().lag_us.value_or(kHour), 120 * kSecond);
 }
 
-TEST(WindowEngine, AStalePositionCostsAReadAndShipsNothingTwice) {
+TEST(WindowEngine, AStalePositionCostsNoReadAndShipsNothingTwice) {
   FakeLog log;
   for (int i = 0; i < 10; ++i) log.push("a");
   log.tick(70 * kSecond);
@@ -157,64 +147,29 @@ TEST(WindowEngine, AStalePositionCostsAReadAndShipsNothingTwice) {
   driver.restart();
   log.push("a");
   driver.idle_for(80 * kSecond);
-  EXPECT_EQ(driver.fetches.back().requests.size(), 1U);
+  EXPECT_EQ(log.records_read, 11U);
+  EXPECT_TRUE(driver.fetches.empty());
   ASSERT_EQ(driver.all_shipped().size(), 11U);
   EXPECT_EQ(driver.all_shipped().back().second, 10U);
 }
 
-TEST(WindowEngine, RespectsEntryAndCallLimits) {
+TEST(WindowEngine, ColdPartitionsAreListedOnceAndNeverRead) {
   FakeLog log;
-  for (int i = 0; i < 6000; ++i) log.push("p" + std::to_string(i));
-  log.tick(70 * kSecond);
-  Driver driver(log, small_windows());
-  driver.settle();
-  EXPECT_EQ(driver.entries_max, 1024U);
-  EXPECT_EQ(driver.calls_out_max, 4U);
-  EXPECT_EQ(driver.all_shipped().size(), 6000U);
-  for (const FetchAction& call : driver.fetches) {
-    std::uint64_t bytes = 0;
-    for (const FetchRequest& request : call.requests) bytes += request.bytes_max;
-    EXPECT_LE(bytes, driver.settings().fetch_call_bytes_max);
-  }
-}
-
-// Runs a queue of `cold` quiet partitions and ten busy ones under `latest`; returns the highest buffered
-// weight.
-std::uint64_t peak_of(int cold) {
-  FakeLog log;
-  for (int i = 0; i < cold; ++i) log.push("cold" + std::to_string(i));
+  for (int i = 0; i < 2'000; ++i) log.push("cold" + std::to_string(i));
   log.tick(60 * kSecond);
   auto settings = small_windows();
   settings.start = StartFrom::latest;
   Driver driver(log, settings);
   driver.settle();
-  std::uint64_t peak = 0;
+
   for (int round = 0; round < 40; ++round) {
-    for (int i = 0; i < 10; ++i) log.push("hot" + std::to_string(i), std::string(50, '7'));
+    for (int i = 0; i < 10; ++i) log.push("hot" + std::to_string(i));
     driver.idle(5 * kSecond);
-    peak = std::max(peak, driver.engine().buffered_weight());
   }
   EXPECT_GT(driver.windows.size(), 1U);
-  for (const FetchAction& call : driver.fetches)
-    for (const FetchRequest& request : call.requests) EXPECT_TRUE(request.partition.starts_with("hot"));
-  return peak;
-}
-
-// Cold partitions are neither read nor sought; a restart against the pointer does not seek them either.
-TEST(WindowEngine, ColdPartitionsCostNoBufferAndNoSeek) {
-  const std::uint64_t few = peak_of(5'000);
-  EXPECT_EQ(peak_of(100'000), few);
-  FakeLog log;
-  for (int i = 0; i < 1000; ++i) log.push("cold" + std::to_string(i));
-  log.tick(60 * kSecond);
-  auto settings = small_windows();
-  settings.start = StartFrom::latest;
-  Driver driver(log, settings);
-  driver.committed = Committed{3, log.now, "", 0, 0, 0};
-  driver.restart();
-  driver.settle();
-  EXPECT_EQ(driver.seeks, 0U);
-  EXPECT_TRUE(driver.fetches.empty());
+  EXPECT_EQ(log.rows_listed, 2'000U + 400);
+  EXPECT_EQ(log.records_read, 400U);
+  EXPECT_EQ(log.entries_fetched, 0U);
 }
 
 TEST(WindowEngine, ACaughtUpPartitionIsNotReadAgainUntilDiscoveryNamesIt) {
@@ -222,17 +177,17 @@ TEST(WindowEngine, ACaughtUpPartitionIsNotReadAgainUntilDiscoveryNamesIt) {
   log.push("a");
   Driver driver(log, small_windows());
   driver.settle();
-  const auto reads = driver.fetches.size();
+  const auto reads = driver.reads;
   driver.idle_for(30 * kSecond);
-  EXPECT_EQ(driver.fetches.size(), reads);
+  EXPECT_EQ(driver.reads, reads);
   log.push("a");
   driver.settle();
-  EXPECT_EQ(driver.fetches.size(), reads);
+  EXPECT_EQ(driver.reads, reads);
   driver.idle(2 * kSecond);
-  EXPECT_EQ(driver.fetches.size(), reads + 1);
+  EXPECT_EQ(driver.reads, reads + 1);
 }
 
-TEST(WindowEngine, ListsAllPartitionsOnlyUntilTheFirstWindow) {
+TEST(WindowEngine, APassListsOnlyWhatWasWrittenSinceThePreviousOne) {
   FakeLog log;
   for (int i = 0; i < 25; ++i) log.push("p" + std::to_string(i));
   auto settings = small_windows();
@@ -240,20 +195,13 @@ TEST(WindowEngine, ListsAllPartitionsOnlyUntilTheFirstWindow) {
   Driver driver(log, settings);
   driver.settle();
   EXPECT_EQ(driver.engine().status().swept_partitions, 25U);
-  EXPECT_EQ(driver.engine().status().partitions, 25U);
+  EXPECT_EQ(driver.passes.back().since_us, std::nullopt);
+
+  const std::int64_t written_at = log.push("p3");
+  driver.idle(kSecond);
+  EXPECT_EQ(driver.passes.back().since_us, written_at);
   driver.idle_for(80 * kSecond);
-  ASSERT_GT(driver.passes.size(), 35U);
-  std::optional<std::size_t> first_incremental;
-  for (std::size_t i = 0; i < driver.passes.size(); ++i) {
-    if (first_incremental) {
-      EXPECT_TRUE(driver.passes[i].since_us.has_value()) << i;
-    }
-    if (driver.passes[i].since_us && !first_incremental) first_incremental = i;
-  }
-  ASSERT_TRUE(first_incremental.has_value());
-  EXPECT_EQ(*driver.passes[*first_incremental].since_us, driver.windows[0].bounds.t_end - 2 * kSecond);
-  // Until the first commit of `earliest` there is nothing to count from.
-  EXPECT_GT(*first_incremental, 1U);
+  EXPECT_EQ(log.rows_listed, 26U);
 }
 
 TEST(WindowEngine, CommitsWhilePartitionsAreCreatedFasterThanTheyAreRead) {
@@ -263,11 +211,11 @@ TEST(WindowEngine, CommitsWhilePartitionsAreCreatedFasterThanTheyAreRead) {
   Driver driver(log, settings);
   driver.settle();
   for (int step = 0; step < 200; ++step) {
-    while (log.order.size() < 10 + 2 * log.entries_fetched && log.order.size() < 1000)
+    while (log.order.size() < 10 + 2 * log.records_read && log.order.size() < 1000)
       log.push("p" + std::to_string(log.order.size()));
     log.tick(kSecond);
     driver.take();
-    while (!driver.pending.empty()) driver.perform(0);
+    driver.perform();
   }
   EXPECT_FALSE(driver.windows.empty());
 }
@@ -277,9 +225,9 @@ TEST(WindowEngine, AnIdleWaitPrecedesACadencePass) {
   log.push("a");
   Driver driver(log, small_windows());
   driver.settle();
-  EXPECT_EQ(driver.trace, (std::vector<std::string>{"discover", "fetch", "idle"}));
+  EXPECT_EQ(driver.trace, (std::vector<std::string>{"discover", "read", "idle"}));
   driver.idle(kSecond);
-  EXPECT_EQ(driver.trace, (std::vector<std::string>{"discover", "fetch", "idle", "discover", "idle"}));
+  EXPECT_EQ(driver.trace, (std::vector<std::string>{"discover", "read", "idle", "discover", "idle"}));
 }
 
 TEST(WindowEngine, AFailedPageStartsThePassAgain) {
@@ -288,14 +236,11 @@ TEST(WindowEngine, AFailedPageStartsThePassAgain) {
   auto settings = small_windows();
   settings.discovery_page = 2;
   Driver driver(log, settings);
-  driver.take();
-  driver.perform(0);
-  driver.take();
-  EXPECT_EQ(std::get<DiscoverAction>(driver.pending.at(0)).request.after, "2");
-  driver.pending.clear();
+  driver.settle(1);
+  EXPECT_EQ(driver.run_to<DiscoverAction>().request.after, "2");
+  driver.pending.reset();
   driver.engine().on_discovery_failed();
-  driver.take();
-  EXPECT_EQ(std::get<DiscoverAction>(driver.pending.at(0)).request.after, "");
+  EXPECT_EQ(driver.run_to<DiscoverAction>().request.after, "");
   driver.settle();
   EXPECT_EQ(driver.engine().status().swept_partitions, 5U);
 }
@@ -308,50 +253,35 @@ TEST(WindowEngine, AnUnknownQueueIsTerminal) {
   by_discovery.settle();
   EXPECT_TRUE(by_discovery.engine().missing());
   log.exists = true;
-  Driver by_fetch(log, small_windows());
-  log.entry_errors["a"] = kErrorUnknown;
-  by_fetch.settle();
-  EXPECT_EQ(by_fetch.engine().uncommitted_lost(), 1U);
+
+  Driver by_read(log, small_windows());
+  by_read.run_to<ReadAction>();
   log.exists = false;
-  by_fetch.idle_for(10 * kSecond);
-  EXPECT_EQ(by_fetch.engine().status().k, 1U) << "a window names the loss first";
-  EXPECT_TRUE(by_fetch.engine().missing());
-  EXPECT_EQ(by_fetch.take(), 0U);
+  by_read.settle();
+  EXPECT_EQ(by_read.engine().uncommitted_lost(), 1U);
+  by_read.idle_for(10 * kSecond);
+  EXPECT_EQ(by_read.engine().status().k, 1U) << "a window names the loss first";
+  EXPECT_TRUE(by_read.engine().missing());
+  EXPECT_FALSE(by_read.engine().next_action());
 }
 
-TEST(WindowEngine, AnyOtherEntryErrorIsRetriedAndBlocksTheClose) {
+TEST(WindowEngine, AFailingReadIsRetriedAndOnlyOlderRecordsAreCommitted) {
   FakeLog log;
+  log.push("before");
   log.push("bad");
-  log.push("good");
+  log.push("after");
   log.tick(100 * kSecond);
-  log.entry_errors["bad"] = "BROKEN";
+  log.damaged = {"bad"};
   Driver driver(log, small_windows());
   driver.settle();
-  const auto before = driver.fetches.size();
+  const auto before = driver.reads;
   driver.idle_for(100 * kSecond);
-  EXPECT_TRUE(driver.windows.empty());
-  EXPECT_GT(driver.fetches.size(), before);
-  EXPECT_LT(driver.fetches.size(), before + 60);  // at most once per idle wait
-  log.entry_errors.clear();
-  driver.idle(2 * kSecond);
-  ASSERT_EQ(driver.windows.size(), 1U);
-  EXPECT_EQ(driver.windows[0].records.size(), 2U);
-}
+  EXPECT_EQ(driver.all_shipped(), (Pairs{{"before", 0}}));
+  EXPECT_EQ(driver.reads, before + 50) << "once for each idle wait";
 
-TEST(WindowEngine, AFailedCallFreesItsPartitions) {
-  FakeLog log;
-  log.push("a");
-  Driver driver(log, small_windows());
-  driver.take();
-  driver.perform(0);
-  driver.take();
-  const auto call = std::get<FetchAction>(driver.pending.at(0)).call;
-  driver.pending.clear();
-  EXPECT_EQ(driver.take(), 0U);  // one call per partition
-  driver.engine().on_fetch_failed(call);
-  driver.take();
-  ASSERT_EQ(driver.pending.size(), 1U);
-  EXPECT_NE(std::get<FetchAction>(driver.pending.at(0)).call, call);
+  log.damaged.clear();
+  driver.idle(2 * kSecond);
+  EXPECT_EQ(driver.all_shipped().size(), 3U);
 }
 
 TEST(WindowEngine, AForcedCloseIsEarlyButLegal) {
@@ -366,11 +296,11 @@ TEST(WindowEngine, AForcedCloseIsEarlyButLegal) {
   EXPECT_EQ(driver.windows.size(), 1U);
   const auto safe = *driver.engine().status().safe_time;
   driver.engine().force_close();
-  driver.settle();
+  driver.idle(0);
   ASSERT_EQ(driver.windows.size(), 2U);
   EXPECT_EQ(driver.windows[1].bounds.t_end, safe - driver.settings().guard_us);
   driver.engine().force_close();  // nothing to close: nothing happens, now or later
-  driver.settle();
+  driver.idle(0);
   log.push("a");
   driver.idle(10 * kSecond);
   EXPECT_EQ(driver.windows.size(), 2U);
@@ -415,20 +345,17 @@ TEST(WindowEngine, ForgetsARemovedPartitionOnceItsRecordsAreCommitted) {
   EXPECT_EQ(driver.engine().status().partitions, 1U);
 }
 
-// Over its memory budget, a queue uses small fetches and does not read ahead, but still closes its window.
-TEST(WindowEngine, ANarrowPaceReadsOnlyWhatBlocksTheClose) {
+TEST(WindowEngine, ANarrowPaceDoesNotReadWhatIsTooRecentForAWindow) {
   FakeLog log;
-  for (int i = 0; i < 300; ++i) log.push("p" + std::to_string(i), std::string(3000, '1'));
+  for (int i = 0; i < 5; ++i) log.push("old");
   log.tick(70 * kSecond);
-  log.push("p0");
+  log.push("recent");
+  log.records_per_response = 1;
   Driver driver(log, small_windows());
   driver.engine().set_read_pace(WindowEngine::ReadPace::narrow);
   driver.settle();
-  EXPECT_EQ(driver.calls_out_max, 1U);
-  EXPECT_LE(driver.entries_max, 256U);
-  for (const FetchAction& call : driver.fetches)
-    for (const FetchRequest& request : call.requests) EXPECT_LE(request.bytes_max, 4096U);
-  EXPECT_EQ(driver.all_shipped().size(), 300U);
+  EXPECT_EQ(driver.all_shipped().size(), 5U);
+  EXPECT_EQ(log.records_read, 5U);
 }
 
 }  // namespace

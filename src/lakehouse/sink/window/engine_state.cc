@@ -3,43 +3,21 @@
 #include <algorithm>
 
 #include "base/invariant.h"
-#include "sink/window/window_close.h"
 
 namespace queen::sink {
 
 using detail::kForever;
 using detail::kNever;
 using detail::saturating_add;
-using detail::saturating_sub;
 
-namespace detail {
-
-void DiscoveryPass::restart() {
-  page_in_flight = false;
-  after.clear();
-  safe_time = kForever;
-  rows = 0;
-  ++attempt;
-}
-
-void DiscoveryPass::begin(std::optional<std::int64_t> from) {
-  INVARIANT(!running, "a pass begins during attempt {}", attempt);
-  restart();
-  running = true;
-  since = from;
-}
-
-void DiscoveryPass::complete() {
-  INVARIANT(running, "attempt {} completes twice", attempt);
-  INVARIANT(!page_in_flight, "attempt {} completes before its last page", attempt);
-  running = false;
+void detail::Discovery::complete_pass() {
   wanted = false;
-  cadence_due = false;
-  ++completed;
-  last = {attempt, safe_time};
+  due = false;
+  list_again_from.reset();
+  completed = true;
+  safe_time = std::max(safe_time, pass_safe_time);
+  next_page.reset();
 }
-
-}  // namespace detail
 
 void WindowEngine::State::restore(RestorePoint point) {
   if (point.committed) {
@@ -53,91 +31,181 @@ void WindowEngine::State::restore(RestorePoint point) {
   if (!point.committed && settings.start == StartFrom::earliest) t_prev = kNever;
   if (!point.committed && settings.start == StartFrom::latest)
     t_prev = redo && !point.start ? redo->bounds.t_start : point.start;
+  frontier = read_to = std::max(t_prev.value_or(kNever), redo ? redo->bounds.t_start : kNever);
+
+  // A checkpoint from before the first commit (k = 0) only records where QUEEN_S3_START=latest began. It is
+  // ignored if the setting is now `earliest`, so that the skipped records are copied after all.
   if (!point.checkpoint || point.checkpoint->k > k) return;
-  // Loads the checkpoint's read offsets. A checkpoint from before the first commit (k = 0) only records where
-  // QUEEN_S3_START=latest began. It is ignored if the setting is now `earliest`, so that the skipped records
-  // are copied after all.
   if (point.checkpoint->k > 0 || point.checkpoint->t_end <= t_prev)
     table.restore_positions(*point.checkpoint);
 }
 
-std::int64_t WindowEngine::State::filter() const {
-  if (phase != EngineState::filling) return closing.t_end;
-  const std::int64_t end = t_prev.value_or(kNever);
-  return redo ? std::max(end, redo->bounds.t_start) : end;
+// --- Discovery and reads ---
+
+Action WindowEngine::State::read_step() {
+  if (!discovery.parked && (discovery.next_page || discovery.wanted || discovery.due)) {
+    if (!discovery.next_page) {
+      discovery.next_page = first_page();
+      discovery.pass_safe_time = kForever;
+    }
+    return DiscoverAction{*discovery.next_page};
+  }
+  if (discovery.wanted || stalled) return IdleAction{};
+
+  if (table.has_gaps()) {
+    constexpr std::uint64_t kEntryBytes = 4096;
+    const std::size_t entries =
+        std::clamp<std::size_t>(settings.read_bytes_max / kEntryBytes, 1, settings.fetch_entries_max);
+    return FetchAction{table.gap_requests(entries, kEntryBytes)};
+  }
+
+  if (read_to >= read_until()) return IdleAction{};
+  return ReadAction{{.cursor = cursor,
+                     .from_us = read_to,
+                     .end_us = discovery.listed_until(),
+                     .bytes_max = settings.read_bytes_max}};
 }
 
-std::int64_t WindowEngine::State::horizon() const {
-  if (redo) return redo->bounds.t_end;
-  const std::int64_t unit = align_unit_us(settings.align).value_or(settings.max_window_us);
-  const auto boundary = detail::boundary_of(settings.align, t_prev.value_or(kNever), table.min_timestamp());
-  const std::int64_t end =
-      std::min(saturating_sub(pass.last.safe_time, settings.guard_us), boundary.value_or(kForever));
-  return std::min(ceiling, pace == ReadPace::full ? saturating_add(end, unit) : end);
+// The first pass lists all partitions, so that each gets a position. Later ones list only those written since
+// the previous pass, because only a write can give the sink more to read.
+ChangedRequest WindowEngine::State::first_page() const {
+  ChangedRequest request;
+  request.limit = settings.discovery_page;
+  if (discovery.completed)
+    request.since_us = std::min(discovery.listed_until(), discovery.list_again_from.value_or(kForever));
+  if (!positions_known() && read_to != kNever) request.locate_us = read_to;
+  return request;
 }
 
-// Returns whether the buffered records should be committed to the lake now to free memory. A commit can take
-// only records up to the time that the slowest partition has been read to. If most are newer than that, the
-// newer half is dropped instead, to be read again later.
-bool WindowEngine::State::relieve_memory_pressure() {
-  const bool under_pressure = std::exchange(force, false);
-  if (!under_pressure && ceiling == kForever) return false;
-  const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
-  if (frontier >= std::min(ceiling, saturating_sub(pass.last.safe_time, settings.guard_us))) return true;
-  const auto middle = under_pressure ? table.median_timestamp() : std::nullopt;
-  if (!middle) return false;
-  if (frontier > *middle) return true;
-  ceiling = std::min(ceiling, *middle + 1);
-  table.evict_from(ceiling);
-  return false;
+// Returns the time up to which the sink reads for now.
+std::int64_t WindowEngine::State::read_until() const {
+  if (redo) return std::min(redo->bounds.t_end, discovery.listed_until());
+  return pace == ReadPace::narrow ? settled() : discovery.listed_until();
 }
 
-detail::CloseDecision WindowEngine::State::decide(detail::Forced forced) {
-  INVARIANT(t_prev.has_value(), "window {} has no start", k + 1);
-  INVARIANT(pass.completed > 0, "window {} may close before any pass", k + 1);
-  const detail::CloseInput input{*t_prev, pass.last.safe_time, table.queue_frontier(pass.last),
-                                 table.reading_from(), forced};
-  return detail::decide_close(settings, input, table);
+void WindowEngine::State::discovered(ChangedPage page) {
+  INVARIANT(discovery.next_page.has_value(), "received an unrequested discovery page");
+  if (!page.error.empty() && page.error != kErrorUnknown) {
+    discovery.abandon_pass();
+    discovery.parked = true;
+    return;
+  }
+
+  discovery.pass_safe_time = std::min(discovery.pass_safe_time, page.safe_time);
+  discovery.highest_safe_time = std::max(discovery.highest_safe_time.value_or(kNever), page.safe_time);
+  if (page.error == kErrorUnknown) return queue_not_found(page);
+  deleted = false;
+  if (!t_prev) choose_start(page);
+
+  const detail::PageContext context{.safe_time = page.safe_time,
+                                    .t_prev = *t_prev,
+                                    .located_at = discovery.next_page->locate_us,
+                                    .unreported_from = unreported_from};
+  for (ChangedRow& row : page.partitions) table.merge(std::move(row), context);
+  if (page.next) {
+    discovery.next_page->after = *page.next;
+    return;
+  }
+
+  table.merge_tombstones(page.tombstones, std::min(*t_prev, std::exchange(unreported_from, kForever)));
+  if (!discovery.completed) table.forget_undiscovered();
+  discovery.complete_pass();
+  discovery.swept = table.size();
+  move_frontier();
+}
+
+// Resolves QUEEN_S3_START=latest from the first page of discovery. The start is later than every record on
+// that page, so that its partitions, which were listed without asking for positions, begin at their ends.
+void WindowEngine::State::choose_start(const ChangedPage& page) {
+  std::int64_t start = page.safe_time;
+  for (const ChangedRow& row : page.partitions) start = std::max(start, row.last_write_at + 1);
+  t_prev = chosen_start = start;
+  frontier = read_to = start;
+  discovery.next_page->locate_us = start;
+}
+
+// Handles the response that the queue is deleted. That counts as a complete pass: its safe time was read
+// before the queue was looked up, so a new queue of the same name can have no older record.
+void WindowEngine::State::queue_not_found(const ChangedPage& page) {
+  const std::int64_t reported_before = std::exchange(unreported_from, kForever);
+  table.merge_tombstones(page.tombstones, std::min(t_prev.value_or(kForever), reported_before));
+  table.lose_unread();
+  deleted = true;
+  missing = all_committed();
+  if (missing) return;
+
+  discovery.pass_safe_time = page.safe_time;
+  discovery.complete_pass();
+  move_frontier();
+}
+
+// Call this whenever a pass has ended, or a read or a fetch has returned.
+void WindowEngine::State::move_frontier() {
+  const bool unread = table.pass_frontier(read_to);
+  if (!unread && t_prev) read_to = std::max(read_to, discovery.listed_until());
+  if (!table.has_gaps()) frontier = read_to;
+  update_complete_through();
+}
+
+// --- Closing and committing a window ---
+
+bool WindowEngine::State::may_close() const {
+  if (phase != EngineState::filling || !discovery.completed || !t_prev) return false;
+  // A sink that is stopping makes no further pass, so it goes on with the last one.
+  return draining ? finish_open && !committed_in_drain : !discovery.wanted;
+}
+
+detail::CloseDecision WindowEngine::State::decide() const {
+  const detail::CloseInput input{.t_prev = *t_prev,
+                                 .safe_time = discovery.safe_time,
+                                 .frontier = frontier,
+                                 .stalled = stalled,
+                                 .forced = detail::Forced{force || draining || deleted}};
+  return detail::decide_close(settings, input, buffer);
 }
 
 void WindowEngine::State::try_close() {
-  if (pass.completed == 0 || !t_prev) return;
-  if (draining && (!finish_open || committed_in_drain)) return;
+  if (!may_close()) return;
   if (redo) return try_close_redo();
-  // No lake commit begins until the awaited listing of the changed partitions has arrived. A sink that is
-  // stopping requests no listing, so it goes on with the last one.
-  if (pass.wanted && !draining) return;
-  const bool forced = draining || deleted || relieve_memory_pressure();
-  auto decision = decide(detail::Forced{forced});
+
+  const detail::CloseDecision decision = decide();
+  force = false;
   t_prev = decision.t_prev;
   if (!decision.t_end) return try_close_lost_only();
-  if (decision.by_size) decision.t_end = std::min(*decision.t_end, table.size_end(settings.target_bytes));
-  plan = begin_closing({k + 1, *decision.t_start, *decision.t_end});
+  plan = begin_closing({.k = k + 1, .t_start = *decision.t_start, .t_end = *decision.t_end});
   phase = EngineState::intent;
 }
 
-// Starts a lake commit without records, only to report offsets that left the log before they were copied. The
-// report cannot wait for a normal commit, because the queue may never get another record.
+// Closes a window without records, only to report offsets that left the log before they were copied. The
+// report cannot wait for a normal window, because the queue may never get another record.
 void WindowEngine::State::try_close_lost_only() {
-  if (table.weight() > 0 || !table.has_lost()) return;
-  const std::int64_t known = saturating_sub(pass.last.safe_time, settings.guard_us);
-  if (!lost_only_since) lost_only_since = pass.last.safe_time;
-  const bool old = pass.last.safe_time >= saturating_add(*lost_only_since, settings.max_window_us);
-  if (!deleted && (!old || table.queue_frontier(pass.last).value_or(kForever) < known)) return;
-  const std::int64_t start = *t_prev == kNever ? known - 1 : *t_prev;
-  const std::int64_t end = std::min(known, next_boundary(settings.align, start).value_or(kForever));
+  if (!buffer.empty() || !table.has_lost()) return;
+  if (!lost_only_since) lost_only_since = discovery.safe_time;
+  const bool old = discovery.safe_time >= saturating_add(*lost_only_since, settings.max_window_us);
+  if (frontier < settled() || !(old || deleted)) return;
+
+  const std::int64_t start = *t_prev == kNever ? settled() - 1 : *t_prev;
+  const std::int64_t end = std::min(settled(), next_boundary(settings.align, start).value_or(kForever));
   if (end <= start || !table.has_lost(end)) return;
-  plan = begin_closing({k + 1, start, end});
+  plan = begin_closing({.k = k + 1, .t_start = start, .t_end = end});
   phase = EngineState::intent;
 }
 
-// Starts to repeat an interrupted lake commit, with the time range that was stored for it. Does nothing until
-// every record of that range has been read again; uploading sooner would replace the object in the bucket by
-// one with fewer records.
+// Closes an interrupted window again, with the bounds of its intent, once it has been read to its end.
+// Uploading it sooner would replace the object in the bucket by one with fewer records.
 void WindowEngine::State::try_close_redo() {
-  const std::int64_t end = redo->bounds.t_end;
-  if (saturating_sub(pass.last.safe_time, settings.guard_us) < end) return;
-  if (table.queue_frontier(pass.last).value_or(kForever) < end) return;
+  if (!redo_is_read()) return;
+
+  // Retention may have removed some of the window's records since their partition was listed. Normally a
+  // later window could report them, but here the first attempt may have uploaded or reported them, and only
+  // the redo compares with that attempt. So another pass must show what the reads have not found.
+  if (!std::exchange(redo_listed_again, true)) {
+    discovery.list_again_from = redo->bounds.t_start;
+    discovery.abandon_pass();
+    discovery.wanted = true;
+  }
+  if (discovery.wanted) return;
+
   plan = begin_closing(redo->bounds);
   phase = EngineState::upload;
 }
@@ -149,206 +217,78 @@ std::shared_ptr<WindowPlan> WindowEngine::State::begin_closing(const WindowBound
   INVARIANT(closing_lost.empty(), "window {} inherits {} lost ranges", window.k, closing_lost.size());
   closing = window;
   lost_only_since.reset();
-  auto closed = std::make_shared<WindowPlan>(table.take_window(window));
-  closing_lost = closed->lost;
-  pass.rows_to_amortize -= std::min(pass.rows_to_amortize, closed->records);
+
+  const auto name_of = [this](Pid pid) { return table.name_of(pid); };
+  auto closed = std::make_shared<WindowPlan>(buffer.take_window(window, name_of));
+  closing_lost = closed->lost = table.take_lost(window.t_end, buffer);
+  records_since_prune += closed->records;
   return closed;
 }
 
 Action WindowEngine::State::commit_step() {
-  INVARIANT(!awaiting_completion, "two steps of window {} at once", closing.k);
   INVARIANT((plan == nullptr) == (phase == EngineState::commit),
             "the plan of window {} does not suit phase {}", closing.k, static_cast<int>(phase));
-  awaiting_completion = true;
-  if (phase == EngineState::intent) {
-    INVARIANT(!redo, "a redo replaces the intent of window {}", closing.k);
-    IntentAction intent{closing, plan->records, plan->lost, plan->lost.size(), plan.get()};
-    append_ranges(intent.offsets, offsets_of(*plan));
-    return intent;
-  }
-  if (phase == EngineState::upload) return UploadAction{std::move(plan), redo};
-  return CommitAction{closing.k, closing.t_end};
+  if (phase == EngineState::upload) return UploadAction{.plan = std::move(plan), .redo = redo};
+  if (phase == EngineState::commit) return CommitAction{.k = closing.k, .t_end = closing.t_end};
+
+  INVARIANT(!redo, "a redo replaces the intent of window {}", closing.k);
+  IntentAction intent{.bounds = closing,
+                      .records = plan->records,
+                      .offsets = plan->lost,
+                      .lost_ranges = plan->lost.size(),
+                      .plan = plan.get()};
+  append_ranges(intent.offsets, offsets_of(*plan, kIntentRangesMax));
+  return intent;
+}
+
+void WindowEngine::State::complete_action() {
+  INVARIANT(awaiting_completion, "a completion in phase {}, without an action", static_cast<int>(phase));
+  awaiting_completion = false;
 }
 
 void WindowEngine::State::advance(EngineState from, EngineState to) {
-  INVARIANT(phase == from && awaiting_completion, "completion for phase {} arrived in phase {}",
-            static_cast<int>(from), static_cast<int>(phase));
+  INVARIANT(phase == from, "completion for phase {} arrived in phase {}", static_cast<int>(from),
+            static_cast<int>(phase));
+  complete_action();
   phase = to;
-  awaiting_completion = false;
 }
 
 void WindowEngine::State::committed() {
   advance(EngineState::commit, EngineState::filling);
   INVARIANT(closing.k == k + 1, "window {} is committed after window {}", closing.k, k);
   k = closing.k;
-  committed_end = closing.t_end;
-  t_prev = closing.t_end;
-  // If enough records for another full commit are already buffered, keep using the last listing of changed
-  // partitions, which is still valid for records older than it. Listing every partition again can cost far
-  // more than a commit.
-  const bool backlog = !redo && !deleted && table.weight() >= settings.target_bytes;
-  pass.wanted = !backlog || pass.rows_to_amortize == 0;
+  committed_end = t_prev = closing.t_end;
   redo.reset();
   closing_lost.clear();
-  ceiling = kForever;
+  discovery.wanted = true;
   if (draining) committed_in_drain = true;
-  if (pass.wanted) table.prune(closing.t_end);
-  // Save the partitions' read offsets every `checkpoint_every` windows, but not before the partitions have
-  // been listed once: an empty checkpoint would hide an older, useful one.
+
+  // A window that was adopted from an earlier owner has not been read.
+  read_to = std::max(read_to, closing.t_end);
+  frontier = std::max(frontier, closing.t_end);
+
+  // Pruning visits every row, and a backlog can have far more rows than a window has records.
+  constexpr std::uint64_t kRowsPerRecord = 8;
+  const bool backlog = read_to < settled();
+  if (!backlog || records_since_prune * kRowsPerRecord >= table.rows()) {
+    table.prune(closing.t_end);
+    records_since_prune = 0;
+  }
+
+  // A checkpoint without the positions would hide an older, useful one. One that is past offsets which may be
+  // lost would make a restart resume after them, and the loss would never be reported.
   const bool due = settings.checkpoint_every != 0 && k % settings.checkpoint_every == 0;
-  // The read offsets are not checkpointed while some offsets have left the log unread, and the lake has yet
-  // to be searched for them. A restart would resume after them, and a loss would never be reported.
-  if (due && pass.completed > 0 && !table.has_unverified_lost())
-    next_checkpoint = table.positions(k, closing.t_end);
-}
-
-// Handles the response that the queue is deleted, when its partitions were being listed. That counts as a
-// complete listing up to `page.safe_time`: the time was read before the queue was looked up, so a new queue
-// of the same name can have no older record.
-void WindowEngine::State::queue_not_found(const ChangedPage& page) {
-  const std::int64_t safe_time = page.safe_time;
-  table.merge_tombstones(page, std::min(t_prev.value_or(kForever), std::exchange(unreported_from, kForever)));
-  deleted = true;
-  table.drop_unread(safe_time);
-  missing = all_committed();
-  if (missing) return;
-  pass.page_in_flight = false;
-  pass.safe_time = safe_time;
-  pass.highest_safe = std::max(known_safe(), safe_time);
-  pass.complete();
-}
-
-void WindowEngine::State::discovered(const ChangedPage& page) {
-  INVARIANT(pass.page_in_flight, "received an unrequested discovery page");
-  if (page.error == kErrorUnknown) return queue_not_found(page);
-  if (!page.error.empty()) {
-    pass.restart();
-    pass.parked = true;
-    return;
-  }
-  pass.page_in_flight = false;
-  pass.safe_time = std::min(pass.safe_time, page.safe_time);
-  pass.highest_safe = std::max(pass.highest_safe.value_or(page.safe_time), page.safe_time);
-  deleted = false;
-  pass.rows += page.partitions.size();
-  // A partition that the first listing did not include was created after this sink started. It is read from
-  // its start, without a search by timestamp.
-  const bool from_log_start = settings.start == StartFrom::earliest || pass.completed > 0;
-  const detail::PageContext context{
-      page.safe_time, pass.attempt, from_log_start, t_prev, pass.completed == 0 && (k > 0 || redo),
-      unreported_from};
-  for (const ChangedRow& row : page.partitions) table.merge(row, context);
-  // With QUEEN_S3_START=latest, the time from which records are copied is chosen only now, after the listed
-  // partitions were positioned at their ends. It must be later than every skipped record. Otherwise a node
-  // that repeats the first commit, and finds its records by time, would include skipped ones.
-  if (!t_prev) {
-    t_prev = page.safe_time;
-    for (const ChangedRow& row : page.partitions) t_prev = std::max(*t_prev, row.last_write_at + 1);
-    chosen_start = t_prev;
-  }
-  if (page.next) {
-    pass.after = *page.next;
-    return;
-  }
-  table.merge_tombstones(page, std::min(*t_prev, std::exchange(unreported_from, kForever)));
-  if (pass.completed == 0) table.forget_undiscovered();
-  pass.complete();
-  pass.swept = table.size();
-  pass.rows_to_amortize = pass.rows > settings.discovery_page ? pass.rows : 0;
-  update_complete_through();
-}
-
-void WindowEngine::State::schedule_seeks(std::vector<Action>& actions) {
-  INVARIANT(seeks.size() <= settings.seeks_max, "{} seeks, above the limit of {}", seeks.size(),
-            settings.seeks_max);
-  for (const auto& [frontier, partition] : table.seek_candidates(settings.seeks_max - seeks.size())) {
-    INVARIANT(partition->position_pending, "{} is sought, but is at offset {}", partition->name,
-              partition->next);
-    partition->in_flight = true;
-    const std::uint64_t id = ++last_call;
-    seeks[id] = {{{partition, partition->generation}}, known_safe()};
-    actions.emplace_back(SeekAction{id,
-                                    partition->name,
-                                    {partition->log_start, partition->last_offset},
-                                    t_prev.value_or(kNever),
-                                    partition->id});
-  }
-}
-
-void WindowEngine::State::schedule_fetches(std::vector<Action>& actions) {
-  // Fetch no records until all partitions have been listed once. Before that nothing can be committed to the
-  // lake, and nothing would limit how much is buffered.
-  if (pass.completed == 0) return;
-  // Fetch nothing between the pages of a listing of partitions. With a fetch after every page, the listing
-  // would never end while partitions are created faster than they are read.
-  if (pass.running && !pass.after.empty()) return;
-  const bool narrow = pace == ReadPace::narrow;
-  const std::size_t calls_max = narrow ? 1 : settings.fetch_calls_max;
-  const std::size_t entries_max =
-      narrow ? std::min<std::size_t>(settings.fetch_entries_max, 256) : settings.fetch_entries_max;
-  if (calls.size() >= calls_max) return;
-  const std::int64_t end = horizon();
-  std::vector<detail::Partition*> batch;
-  for (const auto& [frontier, partition] : table.fetch_candidates((calls_max - calls.size()) * entries_max)) {
-    if (frontier >= end) break;
-    batch.push_back(partition);
-    if (batch.size() < entries_max) continue;
-    actions.emplace_back(make_fetch(batch));
-    batch.clear();
-  }
-  if (!batch.empty()) actions.emplace_back(make_fetch(batch));
-  INVARIANT(calls.size() <= calls_max, "{} fetches, above the limit of {}", calls.size(), calls_max);
-}
-
-FetchAction WindowEngine::State::make_fetch(const std::vector<detail::Partition*>& batch) {
-  INVARIANT(!batch.empty(), "a fetch of no partition");
-  const std::uint64_t share = std::max(kFetchEntryBytesMin, settings.fetch_call_bytes_max / batch.size());
-  const std::uint64_t bytes =
-      pace == ReadPace::narrow ? kFetchEntryBytesMin : std::min(settings.fetch_bytes_max, share);
-  FetchAction action{++last_call, {}};
-  Call& call = calls[action.call];
-  call.issued_at = known_safe();
-  for (detail::Partition* partition : batch) {
-    INVARIANT(!partition->in_flight, "{} is read twice at once", partition->name);
-    INVARIANT(!partition->caught_up(), "{} is fetched at {}, after its last offset {}", partition->name,
-              partition->next, partition->last_offset);
-    partition->in_flight = true;
-    call.partitions.emplace_back(partition, partition->generation);
-    action.requests.push_back({partition->name, partition->next, bytes});
-  }
-  return action;
-}
-
-void WindowEngine::State::schedule_discovery(std::vector<Action>& actions) {
-  if (pass.page_in_flight || pass.parked) return;
-  if (!pass.running) {
-    const bool reading = !calls.empty() || !seeks.empty();
-    if (!pass.wanted && (!pass.cadence_due || reading)) return;
-    // The first listing asks for all partitions, so that each gets a read offset. Later ones ask only for
-    // recently written partitions, because only a write can give the sink more to do.
-    const bool all = pass.completed == 0 || !complete_through;
-    pass.begin(all ? std::nullopt
-                   : std::optional(saturating_sub(*complete_through, settings.discovery_slack_us)));
-  }
-  pass.page_in_flight = true;
-  actions.emplace_back(DiscoverAction{{pass.since, pass.after, settings.discovery_page}});
-}
-
-void WindowEngine::State::schedule_idle(std::vector<Action>& actions) {
-  const bool waiting = pass.page_in_flight || idle_pending || !calls.empty() || !seeks.empty();
-  if (!actions.empty() || waiting) return;
-  idle_pending = true;
-  actions.emplace_back(IdleAction{});
+  if (due && positions_known() && !table.has_unverified_lost() && !table.has_gaps())
+    next_checkpoint = table.positions(k, closing.t_end, buffer);
 }
 
 void WindowEngine::State::update_complete_through() {
   if (t_prev && *t_prev != kNever) complete_through = std::max(complete_through.value_or(*t_prev), *t_prev);
-  const bool nothing_pending = phase == EngineState::filling && !redo && table.weight() == 0;
-  if (!nothing_pending || pass.completed == 0 || !t_prev) return;
-  const std::int64_t frontier = table.queue_frontier(pass.last).value_or(kForever);
-  const std::int64_t known = std::min(saturating_sub(pass.last.safe_time, settings.guard_us), frontier);
-  if (known == kNever) return;
-  complete_through = std::max(complete_through.value_or(known), known);
+
+  const bool nothing_pending = phase == EngineState::filling && !redo && buffer.empty();
+  const std::int64_t known = std::min(settled(), frontier);
+  if (nothing_pending && t_prev && known != kNever)
+    complete_through = std::max(complete_through.value_or(known), known);
 }
 
 }  // namespace queen::sink

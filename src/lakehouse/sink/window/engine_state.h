@@ -2,7 +2,6 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,6 +9,7 @@
 #include <vector>
 
 #include "sink/window/partition_table.h"
+#include "sink/window/window_buffer.h"
 #include "sink/window/window_close.h"
 #include "sink/window/window_engine.h"
 
@@ -17,86 +17,74 @@ namespace queen::sink {
 
 namespace detail {
 
-// The state of a discovery pass: a paged listing of the queue's partitions that have changed. An attempt is
-// one traversal of all pages.
-struct DiscoveryPass {
-  bool wanted = true;        // the partitions must be listed again before the next lake commit can begin
-  bool cadence_due = false;  // the polling interval has passed, so the partitions may be listed again
-  bool running = false;
-  bool page_in_flight = false;
-  bool parked = false;  // listing the partitions failed, and is retried after the polling interval
-  std::optional<std::int64_t> since;
-  std::string after;
-  std::uint64_t attempt = 0;  // number of the current attempt to list the partitions, from 1
-  // The current listing of partitions reflects all records older than this time. Each page reports such a
-  // time, and this is the smallest.
-  std::int64_t safe_time = kForever;
-  std::uint64_t rows = 0;
-  std::uint64_t completed = 0;  // how many listings of the partitions have been completed since the start
-  CompletePass last;
-  // While there is a backlog, this many more records must be committed before the partitions are listed
-  // again, which spreads the cost of listing. Starts at the number of partitions in the last listing, or at 0
-  // if they fitted in one page.
-  std::uint64_t rows_to_amortize = 0;
-  std::optional<std::int64_t> highest_safe;
-  std::optional<std::uint64_t> swept;
+// The state of discovery. A pass is one listing, in pages, of the partitions that have changed.
+struct Discovery {
+  bool wanted = true;   // no window closes, and nothing is read, before another pass is complete
+  bool due = false;     // the polling interval has passed, so another pass may begin
+  bool parked = false;  // the broker has refused a page; the pass starts again after the polling interval
+  // If set, the next pass lists the partitions written since this time, even if they have been listed before.
+  std::optional<std::int64_t> list_again_from;
 
-  // Starts listing the partitions again from the first page.
-  void restart();
-  void begin(std::optional<std::int64_t> from);
-  void complete();
+  // The pass that is under way. Its safe time is that of its first page, since later pages are read later.
+  std::optional<ChangedRequest> next_page;
+  std::int64_t pass_safe_time = kForever;
+
+  bool completed = false;                         // a pass has been completed since the start
+  std::int64_t safe_time = kNever;                // of the last complete pass
+  std::optional<std::int64_t> highest_safe_time;  // of any page
+  std::optional<std::uint64_t> swept;             // the number of partitions after the last complete pass
+
+  // Returns the time before which the last complete pass has listed every write.
+  std::int64_t listed_until() const { return saturating_add(safe_time, 1); }
+  void abandon_pass() { next_page.reset(); }
+  void complete_pass();
 };
 
 }  // namespace detail
 
 struct WindowEngine::State {
-  struct Call {
-    // The partitions being read, each with its `generation` at the time of the request, to detect a deletion.
-    std::vector<std::pair<detail::Partition*, std::uint32_t>> partitions;
-    std::int64_t issued_at = detail::kNever;  // the broker's latest reported time when the request was issued
-  };
-
   explicit State(EngineSettings given) : settings(std::move(given)), table(settings.trim_erased) {}
 
   void restore(RestorePoint point);
-  detail::CloseDecision decide(detail::Forced forced);
+
+  // Discovery and reads.
+  Action read_step();
+  ChangedRequest first_page() const;
+  void discovered(ChangedPage page);
+  void choose_start(const ChangedPage& page);
+  void queue_not_found(const ChangedPage& page);
+  void move_frontier();
+  std::int64_t read_until() const;
+  // Returns whether a pass has listed the partitions as they are at the time from which the sink reads. Until
+  // then, each pass asks for their positions at that time.
+  bool positions_known() const { return discovery.completed && discovery.listed_until() >= read_to; }
+  // Returns the time before which a window may end.
+  std::int64_t settled() const { return detail::saturating_sub(discovery.safe_time, settings.guard_us); }
+
+  // Closing and committing a window.
+  bool may_close() const;
+  detail::CloseDecision decide() const;
+  bool redo_is_read() const { return settled() >= redo->bounds.t_end && frontier >= redo->bounds.t_end; }
   void try_close();
   void try_close_redo();
   void try_close_lost_only();
-  void queue_not_found(const ChangedPage& page);
-  bool all_committed() const {
-    return phase == EngineState::filling && !redo && table.weight() == 0 && !table.has_lost();
-  }
-  bool relieve_memory_pressure();
   std::shared_ptr<WindowPlan> begin_closing(const WindowBounds& window);
   Action commit_step();
   void advance(EngineState from, EngineState to);
   void committed();
-  void discovered(const ChangedPage& page);
-  void schedule_seeks(std::vector<Action>& actions);
-  void schedule_fetches(std::vector<Action>& actions);
-  void schedule_discovery(std::vector<Action>& actions);
-  void schedule_idle(std::vector<Action>& actions);
-  FetchAction make_fetch(const std::vector<detail::Partition*>& batch);
+  void complete_action();
+  bool all_committed() const {
+    return phase == EngineState::filling && !redo && buffer.empty() && !table.has_lost() && !table.has_gaps();
+  }
   void update_complete_through();
-
-  // Returns the timestamp from which records are still wanted. Older ones are already committed to the lake,
-  // or being committed.
-  std::int64_t filter() const;
-  detail::TimeRange wanted() const { return {filter(), redo ? redo->bounds.t_end : ceiling}; }
-  // Returns the record timestamp up to which the sink reads ahead. No more is fetched from a partition that
-  // has been read that far.
-  std::int64_t horizon() const;
-  std::int64_t known_safe() const { return pass.highest_safe.value_or(detail::kNever); }
 
   EngineSettings settings;
   EngineState phase = EngineState::filling;
-  // A step of a lake commit, or the write of a checkpoint, is still running.
-  bool awaiting_completion = false;
+  bool awaiting_completion = false;  // an action has been issued, and has not completed
+  std::optional<std::string> contradiction;
   bool missing = false;
   bool deleted = false;
   bool resumed = false;  // the queue already had a commit in the lake when this object was created
-  bool idle_pending = false;
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;
@@ -106,14 +94,12 @@ struct WindowEngine::State {
   // The start of the next lake commit's time range. With QUEEN_S3_START=latest it is unset until the sink has
   // chosen where to begin.
   std::optional<std::int64_t> t_prev;
-  // Records with this timestamp or a later one are left in the log for now. It is lowered when memory is
-  // short, and reset by each commit.
-  std::int64_t ceiling = detail::kForever;
   // After a restore from a backup, records from this time on may be missing from the lake without any
   // manifest reporting them as lost. Used only until the partitions have been listed once.
   std::int64_t unreported_from = detail::kForever;
   std::optional<std::int64_t> chosen_start;
   std::optional<Intent> redo;
+  bool redo_listed_again = false;          // a pass has been asked for since the records of `redo` were read
   WindowBounds closing;                    // number and time range of the window being committed to the lake
   std::shared_ptr<const WindowPlan> plan;  // the records of the lake commit in progress, until their upload
   // The offset ranges that left the log before they were copied, which the lake commit in progress will
@@ -125,10 +111,16 @@ struct WindowEngine::State {
   std::optional<Checkpoint> next_checkpoint;
   std::optional<std::int64_t> complete_through;
 
-  detail::DiscoveryPass pass;
+  detail::Discovery discovery;
   detail::PartitionTable table;
-  std::map<std::uint64_t, Call> calls, seeks;
-  std::uint64_t last_call = 0;
+  std::uint64_t records_since_prune = 0;
+
+  query::AppendsCursor cursor;
+  std::int64_t read_to = detail::kNever;  // the reads have passed every older record
+  // Equals `read_to`, except that it stays behind while the table has gaps that a fetch has yet to explain.
+  std::int64_t frontier = detail::kNever;
+  bool stalled = false;  // the last read or fetch has failed; it is repeated after the polling interval
+  detail::WindowBuffer buffer;
 };
 
 }  // namespace queen::sink

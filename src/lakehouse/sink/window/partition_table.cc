@@ -1,257 +1,290 @@
 #include "sink/window/partition_table.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
-#include <ranges>
+#include <map>
 
 #include "base/invariant.h"
 
 namespace queen::sink::detail {
 namespace {
 
-// If a partition's last write precedes the time range to be copied by this margin, it has nothing to copy.
-// Reading then starts at its end, without a search by timestamp.
-constexpr std::int64_t kColdUs = 1'000'000;
-
-std::uint64_t after(std::int64_t last_offset) {
-  return static_cast<std::uint64_t>(last_offset + 1);
+std::uint64_t end_of(const ChangedRow& row) {
+  return static_cast<std::uint64_t>(row.last_offset + 1);
 }
 
-bool other_incarnation(const std::optional<Uuid>& known, const std::optional<Uuid>& named) {
-  return known && named && *known != *named;
-}
-
-// Returns true if a fetch response shows that the partition was deleted, and possibly recreated, since it was
-// listed.
-bool was_deleted(const Partition& partition, const FetchedEntry& entry) {
-  if (entry.error == kErrorUnknown) return true;
-  if (!partition.id || (!entry.error.empty() && entry.error != kErrorOutOfRange)) return false;
-  return entry.id ? other_incarnation(partition.id, entry.id) : entry.high_watermark == 0;
-}
-
-std::vector<TimedPartition> first_not_in_flight(const PartitionOrder& order, std::size_t count) {
-  std::vector<TimedPartition> out;
-  for (auto at = order.begin(); at != order.end() && out.size() < count; ++at)
-    if (!at->second->in_flight) out.push_back(*at);
-  return out;
+// Returns the offsets of a listed partition from `from` on, up to `end`, which must be higher.
+LostRange range_in(const ChangedRow& row, std::uint64_t from, std::uint64_t end) {
+  return {.partition = row.name,
+          .from = from,
+          .to = end - 1,
+          .ts_min = row.created_at,
+          .ts_max = row.last_write_at};
 }
 
 }  // namespace
 
-void PartitionTable::restore_positions(const Checkpoint& checkpoint) {
-  for (const CheckpointPosition& position : checkpoint.positions)
-    if (restored_.insert_or_assign(position.partition, position).second)
-      restored_bytes_ += restored_bytes_of(position);
-  log_.restore(checkpoint);
+PartitionTable::Partition* PartitionTable::find(Pid pid) {
+  const auto found = row_of_.find(pid);
+  return found == row_of_.end() ? nullptr : &rows_[found->second];
 }
 
-void PartitionTable::merge(const ChangedRow& row, const PageContext& page) {
-  auto [at, is_new] = partitions_.try_emplace(row.name);
-  Partition& partition = at->second;
-  if (is_new) {
-    if (!add_row(partition, row, page)) return void(partitions_.erase(at));
-  } else if (other_incarnation(partition.id, row.id)) {
-    begin_incarnation(partition, row, page);
-  } else {
-    if (!partition.id) partition.id = row.id;
-    partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
-    partition.last_offset = std::max(partition.last_offset, row.last_offset);
-    partition.log_start = std::max(partition.log_start, row.log_start);
-    // Skip the offsets that retention has removed, and record them as lost. If a read is in flight, wait for
-    // its response, which may still hold them.
-    if (!partition.in_flight) skip_trimmed(partition);
-  }
-  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, page.safe_time);
-  reorder(partition);
+// --- Discovery ---
+
+void PartitionTable::merge(ChangedRow row, const PageContext& page) {
+  if (page.located_at) located_at_ = *page.located_at;
+  Partition* partition = find(row.pid);
+  if (partition == nullptr) return add_row(std::move(row), page);
+
+  update(*partition, row, page);
+  await(*partition);
 }
 
-// Initialises the state of a partition that the broker has listed for the first time. Returns false if the
-// partition is idle, in which case only its read offset is kept, to save memory.
-bool PartitionTable::add_row(Partition& partition, const ChangedRow& row, const PageContext& page) {
-  partition.name = row.name;
-  partition.created_at = row.created_at;
-  partition.last_write_at = row.last_write_at;
-  partition.id = row.id;
-  partition.last_offset = row.last_offset;
-  partition.log_start = row.log_start;
-  partition.first_seen_attempt = page.attempt;
+// Starts to track a partition that is new, or has been idle. One that has nothing to read may stay without a
+// row.
+void PartitionTable::add_row(ChangedRow row, const PageContext& page) {
   const Uuid key = position_key(row.name, row.id);
   const auto logged = log_.track(key);
   const bool was_idle = logged && logged->use == Use::idle;
-  if (const auto named = take_restored(row); named || logged) {
-    partition.next = named ? *named : logged->offset;
-    partition.from_checkpoint = !was_idle;
-    partition.replaying = !was_idle && !partition.caught_up();
-    skip_trimmed(partition);
-  } else {
-    set_position(partition, row, page);
-    partition.replaying = (page.inherited && !partition.caught_up()) || partition.position_pending;
-    if (page.t_prev && row.last_write_at >= std::min(*page.t_prev, page.unreported_from)) check_trimmed(row);
-  }
-  const bool idle = row.last_write_at < page.t_prev && (was_idle || partitions_.size() > rows_max_);
-  if (idle) {
-    partition.next = std::max(partition.next, after(row.last_offset));
-    log_.put(key, partition.next, Use::idle);
-  }
-  if (!was_idle) count_skipped(partition);
-  return !idle;
+  std::optional<std::uint64_t> saved = take_restored(row);
+  if (!saved && logged) saved = std::uint64_t{logged->offset};
+
+  // Without a saved position, nothing says whether the offsets that have left the log ever reached the lake.
+  const bool written_since = row.last_write_at >= std::min(page.t_prev, page.unreported_from);
+  if (!saved && written_since && row.log_start > 0)
+    add_unverified({.range = range_in(row, 0, row.log_start), .mirrored_from = row.log_start});
+
+  Partition partition{.pid = row.pid,
+                      .id = row.id,
+                      .name = std::move(row.name),
+                      .position = saved.value_or(row.log_start),
+                      .created_at = row.created_at,
+                      .from_checkpoint = saved && !was_idle};
+  if (partition.from_checkpoint) skipped_ += *saved - std::min(*saved, row.log_start);
+  update(partition, row, page);
+
+  const bool all_committed = row.last_write_at < page.t_prev && !partition.has_unread();
+  if (all_committed && (was_idle || rows_.size() >= rows_max_))
+    return log_.put(key, partition.position, Use::idle);
+
+  row_of_.emplace(partition.pid, static_cast<std::uint32_t>(rows_.size()));
+  await(rows_.emplace_back(std::move(partition)));
 }
 
-// Chooses the offset at which to start reading a partition that has no saved offset. The first rule that
-// applies wins.
-void PartitionTable::set_position(Partition& partition, const ChangedRow& row, const PageContext& page) {
-  if (page.from_log_start) {
-    partition.next = row.log_start;
-    return;
-  }
-  if (!page.t_prev) {
-    partition.next = after(row.last_offset);
-    return;
-  }
-  const bool cold = row.last_write_at < *page.t_prev - kColdUs;
-  const bool empty = row.last_offset < static_cast<std::int64_t>(row.log_start);
-  partition.next = cold ? after(row.last_offset) : row.log_start;
-  partition.position_pending = !cold && !empty;
+void PartitionTable::update(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  partition.last_write_at = std::max(partition.last_write_at, row.last_write_at);
+  partition.end = std::max(partition.end, end_of(row));
+  partition.log_start = std::max(partition.log_start, row.log_start);
+
+  if (page.located_at) partition.position_is_early = true;
+  lose_to(partition, partition.log_start);
+  if (page.located_at) locate(partition, row, page);
+}
+
+// Moves the position to the first offset that is not older than the time from which the sink will read. If
+// the log cannot tell that offset, the position stays, and the first read of the partition finds a gap.
+void PartitionTable::locate(Partition& partition, const ChangedRow& row, const PageContext& page) {
+  const auto located = row.last_write_at < *page.located_at ? end_of(row) : row.located;
+  if (!located) return;
+  partition.position_is_early = false;
+  skipped_ += *located - std::min(*located, partition.position);
+
+  // A node that has not applied the log up to that time may have fewer offsets than the checkpoint.
+  const bool applied = page.safe_time + 1 >= *page.located_at;
+  partition.position = applied ? *located : std::max(*located, partition.position);
+}
+
+void PartitionTable::await(Partition& partition) {
+  if (!partition.has_unread() || std::exchange(partition.awaited, true)) return;
+  awaited_.emplace(partition.last_write_at, partition.pid);
 }
 
 std::optional<std::uint64_t> PartitionTable::take_restored(const ChangedRow& row) {
+  if (restored_.empty()) return std::nullopt;
   const auto found = restored_.find(row.name);
-  if (found == restored_.end() || other_incarnation(found->second.id, row.id)) return std::nullopt;
+  if (found == restored_.end() || found->second.id.value_or(row.id) != row.id) return std::nullopt;
+
   INVARIANT(restored_bytes_ >= restored_bytes_of(found->second),
             "the position of {} exceeds the {} restored bytes", row.name, restored_bytes_);
   restored_bytes_ -= restored_bytes_of(found->second);
   return restored_.extract(found).mapped().offset;
 }
 
-void PartitionTable::count_skipped(const Partition& partition) {
-  if (partition.next > partition.log_start) skipped_ += partition.next - partition.log_start;
+void PartitionTable::merge_tombstones(std::span<const Tombstone> tombstones, std::int64_t t_prev) {
+  if (tombstones.empty()) return;
+
+  // A tombstone names a partition by its UUID, not by its pid.
+  boost::unordered_flat_map<BytesView, Partition*, std::hash<BytesView>> by_id;
+  for (const Tombstone& tombstone : tombstones)
+    for (const ChangedRow& row : tombstone.partitions) by_id.emplace(row.id.view(), nullptr);
+  for (Partition& partition : rows_)
+    if (const auto found = by_id.find(partition.id.view()); found != by_id.end()) found->second = &partition;
+
+  for (const Tombstone& tombstone : tombstones)
+    for (const ChangedRow& row : tombstone.partitions) merge_deleted(row, by_id.at(row.id.view()), t_prev);
 }
 
-void PartitionTable::mark_unread_lost(Partition& partition) {
-  if (static_cast<std::int64_t>(partition.next) <= partition.last_offset)
-    record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
-  ++partition.generation;
-  partition.position_pending = false;
-  partition.replaying = false;
-}
-
-void PartitionTable::drop_unread(std::int64_t safe_time) {
-  for (auto& [name, partition] : partitions_) {
-    mark_unread_lost(partition);
-    partition.next = partition.log_start = after(partition.last_offset);
-    partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
-    reorder(partition);
+// Accounts for the last offsets of a deleted partition. `partition` is its row, or null if it has none.
+void PartitionTable::merge_deleted(const ChangedRow& row, Partition* partition, std::int64_t t_prev) {
+  const auto logged = log_.erase(position_key(row.name, row.id));
+  if (partition != nullptr) {
+    partition->deleted = true;
+    partition->end = partition->log_start = end_of(row);
+    partition->last_write_at = row.last_write_at;
+    return lose_to(*partition, partition->end);
   }
-}
 
-void PartitionTable::begin_incarnation(Partition& partition, const ChangedRow& row, const PageContext& page) {
-  mark_unread_lost(partition);
-  replaced_[partition.id->str()] = after(partition.last_offset);
-  log_.erase(position_key(partition.name, partition.id));
-  check_trimmed(row);
-  partition.id = row.id;
-  partition.removed = false;
-  partition.created_at = row.created_at;
-  partition.last_write_at = row.last_write_at;
-  partition.next = row.log_start;
-  partition.last_offset = row.last_offset;
-  partition.log_start = row.log_start;
-  partition.read_up_to = kNever;
-  partition.caught_up_at = kNever;
-  partition.first_seen_attempt = page.attempt;
-  partition.parked = false;
-  if (!partition.buffer.empty()) partition.incarnation_start = partition.buffer.back().ts + 1;
-}
-
-void PartitionTable::skip_trimmed(Partition& partition) {
-  if (partition.position_pending || partition.next >= partition.log_start) return;
-  record_loss(partition, partition.next, partition.log_start - 1);
-  partition.next = partition.log_start;
-  partition.read_up_to = kNever;
-}
-
-void PartitionTable::apply_fetch(Partition& partition, std::uint32_t generation, FetchedEntry entry,
-                                 TimeRange wanted, std::int64_t issued_at) {
-  INVARIANT(partition.in_flight, "a response for {}, which was not fetched", partition.name);
-  partition.in_flight = false;
-  if (entry.deferred || generation != partition.generation) return;
-  INVARIANT(!partition.position_pending, "{} was fetched before its seek", partition.name);
-  if (was_deleted(partition, entry)) {
-    // Treat the deleted partition's unread offsets as lost. If it was recreated, the next listing of
-    // partitions finds it, because all its records are newer than the last listing.
-    partition.log_start = after(partition.last_offset);
-    skip_trimmed(partition);
-  } else if (entry.error == kErrorOutOfRange) {
-    out_of_range(partition, entry);
-  } else if (!entry.error.empty()) {
-    partition.parked = true;
-  } else {
-    const bool progress = take_records(partition, std::move(entry.records), wanted);
-    partition.last_offset =
-        std::max(partition.last_offset, static_cast<std::int64_t>(entry.high_watermark) - 1);
-    partition.log_start = std::max(partition.log_start, entry.log_start);
-    const std::uint64_t before = partition.next;
-    skip_trimmed(partition);
-    if (!progress && partition.next == before && !partition.caught_up()) partition.parked = true;
-  }
-  // If nothing is left to read, the partition is complete up to the time at which the fetch was issued. Even
-  // a fetch that reached the end may leave records, if a listing of partitions reported newer ones meanwhile.
-  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
-  reorder(partition);
-}
-
-void PartitionTable::out_of_range(Partition& partition, const FetchedEntry& entry) {
-  partition.log_start = std::max(partition.log_start, entry.log_start);
-  if (entry.log_start > partition.next) {
-    skip_trimmed(partition);
-    partition.last_offset =
-        std::max(partition.last_offset, static_cast<std::int64_t>(entry.high_watermark) - 1);
+  if (logged && logged->use == Use::idle) {
+    if (logged->offset < end_of(row)) add_lost(range_in(row, logged->offset, end_of(row)));
     return;
   }
-  if (partition.next > entry.high_watermark) {
-    // The partition now ends before the offset that was fetched, so it has been recreated, and the old one's
-    // unread offsets are lost. A lagging replica cannot be the cause, because only offsets that this node has
-    // listed are fetched.
-    if (partition.last_offset >= static_cast<std::int64_t>(partition.next))
-      record_loss(partition, partition.next, static_cast<std::uint64_t>(partition.last_offset));
-    partition.next = entry.high_watermark;
-    partition.last_offset = static_cast<std::int64_t>(entry.high_watermark) - 1;
-    partition.read_up_to = kNever;
+  if (row.last_write_at < t_prev) {
+    skipped_ += end_of(row) - row.log_start;
     return;
   }
-  partition.parked = true;
+
+  const auto restored = restored_.find(row.name);
+  const bool named = restored != restored_.end() && restored->second.id == row.id;
+  if (named || logged) {
+    const std::uint64_t from = named ? restored->second.offset : logged->offset;
+    if (from < end_of(row))
+      add_unverified(
+          {.range = range_in(row, from, end_of(row)), .mirrored_from = from, .after_checkpoint = true});
+    return;
+  }
+
+  // The sink has no position for the partition, but its last write is newer than the lake, so at least its
+  // last record belongs there.
+  add_unverified(
+      {.range = range_in(row, 0, end_of(row)), .mirrored_from = std::min(row.log_start, end_of(row) - 1)});
 }
 
-bool PartitionTable::take_records(Partition& partition, RecordList records, TimeRange wanted) {
-  const auto unread = [&](const RecordView& record) { return record.offset >= partition.next; };
-  records = records.split_off(std::find_if(records.begin(), records.end(), unread));
-  if (records.empty()) return false;
-  for (const RecordView record : records) {
-    // A gap in the offsets is a loss, unless the record after it is older than `wanted.from`: the gap then
-    // lies in a time range that the sink has already finished.
-    if (record.offset > partition.next && record.ts >= wanted.from)
-      record_loss(partition, partition.next, record.offset - 1);
-    partition.read_up_to = std::max(partition.read_up_to, record.ts);
-    partition.next = record.offset;
-    partition.last_write_at = std::max(partition.last_write_at, record.ts);
-    if (record.ts >= wanted.from) partition.replaying = false;
-    if (record.ts >= wanted.end) break;
-    ++partition.next;
+void PartitionTable::lose_unread() {
+  for (Gap& gap : std::exchange(gaps_, {})) lose_to(gap, gap.range.to + 1);
+  for (Partition& partition : rows_) {
+    partition.log_start = partition.end;
+    lose_to(partition, partition.end);
   }
-  records.split_off(records.lower_bound(wanted.end));
-  records = records.split_off(records.lower_bound(wanted.from));
-  if (!records.empty()) unfilled_cap_ = std::min(unfilled_cap_, records.front().ts);
-  weight_ += records.weight(partition.name);
-  partition.buffer.append(std::move(records));
-  return true;
 }
 
-void PartitionTable::record_loss(const Partition& partition, std::uint64_t from, std::uint64_t to) {
-  LostRange range{partition.name, from, to, partition.created_at, partition.last_write_at};
-  if (partition.replaying) {
-    add_unverified({std::move(range), from, partition.from_checkpoint});
-  } else {
-    add_lost(std::move(range));
+// --- Reads ---
+
+std::optional<std::string> PartitionTable::advance(std::span<Append> appends) {
+  for (Append& append : appends) {
+    Partition* partition = find(append.pid);
+    if (partition == nullptr)
+      return fmt::format("a read has returned partition id {}, which discovery has not listed",
+                         append.pid.value);
+    if (append.offset < partition->position)
+      return fmt::format("a read has returned offset {} of partition {}, where the sink is at {}",
+                         append.offset, partition->name, partition->position);
+
+    if (append.offset > partition->position) gaps_.push_back(skip_to(*partition, append.offset));
+    partition->position = append.end();
+    partition->position_is_early = false;
+    append.weight += append.count * partition->name.size();
   }
+  return std::nullopt;
+}
+
+bool PartitionTable::pass_frontier(std::int64_t frontier) {
+  while (!awaited_.empty()) {
+    const auto [time, pid] = awaited_.top();
+    Partition* partition = find(pid);
+    const bool unread = partition != nullptr && partition->has_unread();
+    if (unread && time >= frontier) return true;
+
+    awaited_.pop();
+    if (partition == nullptr) continue;
+    if (unread && partition->last_write_at < frontier) gaps_.push_back(skip_to(*partition, partition->end));
+    partition->awaited = false;
+    await(*partition);  // it may have been written again since it was added
+  }
+  return false;
+}
+
+PartitionTable::Gap PartitionTable::skip_to(Partition& partition, std::uint64_t end) {
+  INVARIANT(end > partition.position, "{} skips from {} to {}", partition.name, partition.position, end);
+  return {.id = partition.id,
+          .range = {.partition = partition.name,
+                    .from = std::exchange(partition.position, end),
+                    .to = end - 1,
+                    .ts_min = partition.created_at,
+                    .ts_max = partition.last_write_at},
+          .may_be_early = partition.position_is_early,
+          .from_checkpoint = partition.from_checkpoint};
+}
+
+std::vector<FetchRequest> PartitionTable::gap_requests(std::size_t count, std::uint64_t bytes_max) const {
+  std::vector<FetchRequest> requests;
+  for (std::size_t i = 0; i < std::min(count, gaps_.size()); ++i)
+    requests.push_back(
+        {.partition = gaps_[i].range.partition, .offset = gaps_[i].range.from, .bytes_max = bytes_max});
+  return requests;
+}
+
+PartitionTable::GapsClosed PartitionTable::close_gaps(std::span<const FetchedEntry> entries,
+                                                      std::int64_t t_prev) {
+  INVARIANT(entries.size() <= gaps_.size(), "{} responses for {} gaps", entries.size(), gaps_.size());
+  GapsClosed out;
+  for (std::size_t i = 0; i < entries.size() && !out.contradiction; ++i) {
+    const std::uint64_t from = gaps_[i].range.from;
+    out.contradiction = close_gap(gaps_[i], entries[i], t_prev);
+    out.progress = out.progress || gaps_[i].range.from > from;
+  }
+
+  const auto fetched = gaps_.begin() + std::ssize(entries);
+  const auto is_closed = [](const Gap& gap) { return gap.range.from > gap.range.to; };
+  gaps_.erase(std::remove_if(gaps_.begin(), fetched, is_closed), fetched);
+  return out;
+}
+
+// Accounts for the first offsets of a gap, as far as one fetch explains them.
+std::optional<std::string> PartitionTable::close_gap(Gap& gap, const FetchedEntry& entry,
+                                                     std::int64_t t_prev) {
+  const bool answered =
+      entry.error.empty() || entry.error == kErrorOutOfRange || entry.error == kErrorUnknown;
+  if (entry.deferred || !answered) return std::nullopt;
+  const bool deleted = entry.id != gap.id;
+  lose_to(gap, deleted ? gap.range.to + 1 : entry.log_start);
+
+  for (const FetchedRecord& record : entry.records) {
+    // The sink is not meant to read this record, nor any before it, whether or not the log has them.
+    if (record.ts < located_at_) {
+      gap.range.from = std::max(gap.range.from, record.offset + 1);
+      continue;
+    }
+
+    lose_to(gap, record.offset);
+    if (gap.range.from > gap.range.to) break;
+    if (record.ts >= t_prev)
+      return fmt::format("a read has passed offset {} of partition {}, which is in the log", record.offset,
+                         gap.range.partition);
+    lose_to(gap, record.offset + 1);  // its window is already committed
+  }
+  return std::nullopt;
+}
+
+// --- Losses ---
+
+void PartitionTable::lose_to(Partition& partition, std::uint64_t end) {
+  if (end <= partition.position) return;
+  Gap gap = skip_to(partition, end);
+  lose_to(gap, end);
+}
+
+// Counts the gap's offsets below `end` as lost, and removes them from it.
+void PartitionTable::lose_to(Gap& gap, std::uint64_t end) {
+  end = std::min(end, gap.range.to + 1);
+  if (end <= gap.range.from) return;
+  LostRange lost = gap.range;
+  lost.to = end - 1;
+  gap.range.from = end;
+
+  if (!gap.may_be_early) return add_lost(std::move(lost));
+  const std::uint64_t from = lost.from;
+  add_unverified({.range = std::move(lost), .mirrored_from = from, .after_checkpoint = gap.from_checkpoint});
 }
 
 void PartitionTable::add_lost(LostRange range) {
@@ -264,271 +297,39 @@ void PartitionTable::add_unverified(RemovedRange removed) {
   unverified_lost_.push_back(std::move(removed));
 }
 
-void PartitionTable::release(Partition& partition) {
-  INVARIANT(partition.in_flight, "a failure for {}, which was not fetched", partition.name);
-  partition.in_flight = false;
-}
-
-void PartitionTable::apply_seek(Partition& partition, std::uint32_t generation,
-                                std::optional<std::uint64_t> offset, std::int64_t issued_at) {
-  INVARIANT(partition.in_flight, "a position for {}, which was not sought", partition.name);
-  partition.in_flight = false;
-  if (generation != partition.generation) return;
-  INVARIANT(partition.position_pending, "a seek moves {} from offset {}", partition.name, partition.next);
-  partition.position_pending = false;
-  partition.next = offset.value_or(partition.next);
-  partition.replaying = !offset;
-  skip_trimmed(partition);
-  count_skipped(partition);
-  partition.read_up_to = kNever;
-  if (partition.caught_up()) partition.caught_up_at = std::max(partition.caught_up_at, issued_at);
-  reorder(partition);
-}
-
-void PartitionTable::reorder(Partition& partition) {
-  if (partition.buffer.empty()) {
-    partition.by_first_record.remove();
-  } else {
-    partition.by_first_record.move_to(buffered_, {partition.buffer.front().ts, &partition});
-  }
-  if (partition.caught_up()) {
-    partition.by_frontier.remove();
-    open_.caught_up.insert(&partition);
-    return;
-  }
-  open_.caught_up.erase(&partition);
-  if (partition.position_pending) return partition.by_frontier.move_to(open_.seeking, {kNever, &partition});
-  partition.by_frontier.move_to(partition.parked ? open_.parked : open_.reading,
-                                {partition.read_up_to, &partition});
-}
-
-void PartitionTable::unpark_all() {
-  for (Partition* partition : open_.caught_up) partition->parked = false;
-  while (!open_.parked.empty()) {
-    Partition& partition = *open_.parked.begin()->second;
-    partition.parked = false;
-    reorder(partition);
-  }
-}
-
-std::optional<std::int64_t> PartitionTable::queue_frontier(const CompletePass& pass) {
-  if (partitions_.empty()) return std::nullopt;
-  std::int64_t smallest = reading_from().value_or(kForever);
-  if (!open_.parked.empty()) smallest = std::min(smallest, open_.parked.begin()->first);
-  // Stop examining the fully read partitions that can have no unread record before `safe_time`, the time of
-  // the broker's last complete listing of changed partitions. That holds for any partition known before the
-  // listing began, because the listing would have reported such a record.
-  std::erase_if(open_.caught_up, [&](const Partition* partition) {
-    return partition->first_seen_attempt < pass.attempt || partition->caught_up_at >= pass.safe_time;
-  });
-  for (const Partition* partition : open_.caught_up) smallest = std::min(smallest, partition->caught_up_at);
-  // Fully read partitions that are no longer in `caught_up` count as read up to `safe_time`, the time of the
-  // last complete listing of partitions. They may be further, but the sink cannot commit beyond that time
-  // anyway.
-  const std::size_t unread = open_.seeking.size() + open_.reading.size() + open_.parked.size();
-  INVARIANT(unread + open_.caught_up.size() <= partitions_.size(),
-            "{} unread and {} caught up of {} partitions", unread, open_.caught_up.size(),
-            partitions_.size());
-  return unread < partitions_.size() ? std::min(smallest, pass.safe_time) : smallest;
-}
-
-std::optional<std::int64_t> PartitionTable::reading_from() const {
-  if (!open_.seeking.empty()) return kNever;
-  return open_.reading.empty() ? std::nullopt : std::optional(open_.reading.begin()->first);
-}
-
-std::vector<TimedPartition> PartitionTable::seek_candidates(std::size_t count) const {
-  return first_not_in_flight(open_.seeking, count);
-}
-
-std::vector<TimedPartition> PartitionTable::fetch_candidates(std::size_t count) const {
-  return first_not_in_flight(open_.reading, count);
-}
-
-std::optional<std::int64_t> PartitionTable::min_timestamp() const {
-  return buffered_.empty() ? std::nullopt : std::optional(buffered_.begin()->first);
-}
-
-std::optional<std::int64_t> PartitionTable::median_timestamp() const {
-  return buffered_.empty() ? std::nullopt : std::optional(cut_at_weight(buffered_, (weight_ + 1) / 2).last);
-}
-
-bool PartitionTable::fills(std::uint64_t target, std::int64_t cap) const {
-  if (weight_ < target || cap <= unfilled_cap_) return false;
-  if (weighs_at_least(buffered_, target, cap)) return true;
-  unfilled_cap_ = cap;
-  return false;
-}
-
-WindowPlan PartitionTable::take_window(const WindowBounds& bounds) {
-  WindowPlan plan;
-  plan.bounds = bounds;
-  while (!buffered_.empty() && buffered_.begin()->first < bounds.t_end) {
-    Partition& partition = *buffered_.begin()->second;
-    auto& buffer = partition.buffer;
-    RecordList rest = buffer.split_off(buffer.lower_bound(bounds.t_end));
-    plan.weight += buffer.weight(partition.name);
-    plan.records += buffer.size();
-    plan.partitions.push_back({partition.name, std::move(buffer)});
-    buffer = std::move(rest);
-    reorder(partition);
-  }
-  std::sort(plan.partitions.begin(), plan.partitions.end(),
-            [](const auto& a, const auto& b) { return a.name < b.name; });
-  INVARIANT(plan.weight <= weight_, "window {} weighs {}, and the buffer {}", bounds.k, plan.weight, weight_);
-  weight_ -= plan.weight;
-  INVARIANT(buffered_.empty() == (weight_ == 0), "{} buffered partitions weigh {}", buffered_.size(),
-            weight_);
+std::vector<LostRange> PartitionTable::take_lost(std::int64_t t_end, const WindowBuffer& rest) {
   for (RemovedRange& removed : take_unverified_lost()) {
     removed.range.from = removed.mirrored_from;
     if (removed.range.from <= removed.range.to) lost_.push_back(std::move(removed.range));
   }
+  if (lost_.empty()) return {};
+
+  // A range names its partition by name, and tells it from others of that name by its times.
+  std::multimap<std::string_view, Append> first_left;
+  for (const auto& [pid, append] : rest.first_appends()) first_left.emplace(name_of(pid), append);
+  const auto follows_a_record = [&](const LostRange& range) {
+    const auto [begin, end] = first_left.equal_range(range.partition);
+    return std::any_of(begin, end, [&](const auto& named) {
+      const Append& first = named.second;
+      return first.ts >= range.ts_min && first.ts <= range.ts_max && first.offset < range.from;
+    });
+  };
+
+  std::vector<LostRange> reported;
   for (LostRange& range : std::exchange(lost_, {})) {
-    const bool later = range.ts_min >= bounds.t_end || follows_buffered(range);
-    (later ? lost_ : plan.lost).push_back(std::move(range));
+    const bool later = range.ts_min >= t_end || follows_a_record(range);
+    (later ? lost_ : reported).push_back(std::move(range));
   }
-  return plan;
-}
-
-void PartitionTable::evict_from(std::int64_t from) {
-  for (auto at = buffered_.begin(); at != buffered_.end();) {
-    Partition* partition = (at++)->second;
-    // Eviction moves the read offset back, which must not happen while a fetch from the current one is
-    // pending.
-    if (partition->in_flight) continue;
-    RecordList& buffer = partition->buffer;
-    RecordList later = buffer.split_off(buffer.lower_bound(std::max(from, partition->incarnation_start)));
-    if (later.empty()) continue;
-    const RecordView first = later.front();
-    const bool in_log =
-        first.offset >= partition->log_start && first.offset + later.size() == partition->next;
-    if (!in_log) {
-      buffer.append(std::move(later));
-      continue;
-    }
-    partition->next = first.offset;
-    partition->read_up_to = first.ts;
-    const std::uint64_t evicted = later.weight(partition->name);
-    INVARIANT(evicted <= weight_, "evicted records weigh {}, and the buffer {}", evicted, weight_);
-    weight_ -= evicted;
-    reorder(*partition);
-  }
-}
-
-bool PartitionTable::buffers_removed_records() const {
-  return std::ranges::any_of(std::views::values(buffered_), [](const Partition* partition) {
-    const RecordView first = partition->buffer.front();
-    return first.offset < partition->log_start || first.ts < partition->incarnation_start;
-  });
+  return reported;
 }
 
 void PartitionTable::keep_lost(std::vector<LostRange> lost) {
   lost_.insert(lost_.begin(), std::make_move_iterator(lost.begin()), std::make_move_iterator(lost.end()));
 }
 
-void PartitionTable::prune(std::int64_t t_end) {
-  const bool large = partitions_.size() > rows_max_;
-  for (auto at = partitions_.begin(); at != partitions_.end();) {
-    Partition& partition = at->second;
-    const bool done = partition.caught_up() && partition.buffer.empty() && !partition.in_flight;
-    if (!done || partition.last_write_at >= t_end || !(large || partition.removed)) {
-      ++at;
-      continue;
-    }
-    const Uuid key = position_key(partition.name, partition.id);
-    if (partition.removed) {
-      log_.erase(key);
-    } else {
-      log_.put(key, partition.next, Use::idle);
-    }
-    open_.caught_up.erase(&partition);
-    at = partitions_.erase(at);
-  }
-  if (!large) return;
-  partitions_.rehash(0);
-  open_.caught_up.rehash(0);
-}
-
-std::optional<Checkpoint> PartitionTable::idle_positions(std::uint64_t k, std::int64_t t_end) {
-  if (log_.count(Use::idle) == 0) return std::nullopt;
-  Checkpoint checkpoint{k, t_end, {}};
-  log_.add_to(checkpoint, rows_max_);
-  return checkpoint;
-}
-
-Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end) {
-  Checkpoint checkpoint{k, t_end, {}};
-  for (const auto& [name, partition] : partitions_) {
-    // Save nothing for a partition whose offset is still being searched for by timestamp. The next node to
-    // run this sink searches again.
-    if (partition.position_pending) continue;
-    // Save no offset for a partition that was created after `t_end`, the end of the committed time range, and
-    // whose first records have left the log. Only a later commit can report that loss, and a restart from the
-    // saved offset would miss it.
-    if (partition.created_at >= t_end && partition.log_start > 0) continue;
-    const auto own = partition.buffer.lower_bound(partition.incarnation_start);
-    const bool waiting = own != partition.buffer.end();
-    const std::uint64_t offset = waiting ? (*own).offset : partition.next;
-    if (partitions_.size() > rows_max_) {
-      log_.put(position_key(name, partition.id), offset, Use::tracked);
-    } else {
-      checkpoint.positions.push_back({name, offset, partition.id});
-    }
-  }
-  log_.add_to(checkpoint, rows_max_);
-  std::sort(checkpoint.positions.begin(), checkpoint.positions.end(),
-            [](const auto& a, const auto& b) { return a.partition < b.partition; });
-  return checkpoint;
-}
-
-void PartitionTable::check_trimmed(const ChangedRow& row) {
-  if (row.log_start == 0) return;
-  add_unverified({{row.name, 0, row.log_start - 1, row.created_at, row.last_write_at}, row.log_start});
-}
-
-void PartitionTable::merge_tombstones(const ChangedPage& page, std::int64_t t_prev) {
-  for (const Tombstone& tombstone : page.tombstones)
-    for (const ChangedRow& row : tombstone.partitions) merge_removed(row, page.safe_time, t_prev);
-  replaced_.clear();
-}
-
-void PartitionTable::merge_removed(const ChangedRow& row, std::int64_t safe_time, std::int64_t t_prev) {
-  OffsetRange range{row.name, 0, static_cast<std::uint64_t>(row.last_offset), row.created_at,
-                    row.last_write_at};
-  const auto tracked = partitions_.find(row.name);
-  const auto restored = restored_.find(row.name);
-  const auto logged = log_.erase(position_key(row.name, row.id));
-  if (tracked != partitions_.end() && tracked->second.id == row.id) {
-    Partition& partition = tracked->second;
-    partition.removed = true;
-    partition.last_offset = row.last_offset;
-    partition.last_write_at = row.last_write_at;
-    mark_unread_lost(partition);
-    partition.next = partition.log_start = range.to + 1;
-    partition.caught_up_at = std::max(partition.caught_up_at, safe_time);
-    reorder(partition);
-  } else if (const auto replaced = replaced_.find(row.id->str()); replaced != replaced_.end()) {
-    range.from = replaced->second;
-    if (range.from <= range.to) add_lost(std::move(range));
-  } else if (logged && logged->use == Use::idle) {
-    range.from = logged->offset;
-    if (range.from <= range.to) add_lost(std::move(range));
-  } else if (row.last_write_at < t_prev) {
-    skipped_ += range.count() - row.log_start;
-  } else if (const bool named = restored != restored_.end() && restored->second.id == row.id;
-             named || logged) {
-    range.from = named ? restored->second.offset : logged->offset;
-    if (range.from <= range.to) add_unverified({range, range.from, true});
-  } else {
-    // The sink has no read offset for this deleted partition, but its last write came after the time range
-    // that is already committed, so at least its last record belongs in the lake. Note its offsets as
-    // possibly lost; the lake is searched for them later.
-    add_unverified({range, std::min(row.log_start, range.to)});
-  }
-}
-
 void PartitionTable::keep_unverified_lost(const OffsetRanges& lost) {
-  for (const OffsetRange& range : lost) add_unverified({range, range.from, true});
+  for (const OffsetRange& range : lost)
+    add_unverified({.range = range, .mirrored_from = range.from, .after_checkpoint = true});
 }
 
 bool PartitionTable::has_lost(std::int64_t created_before) const {
@@ -539,26 +340,89 @@ bool PartitionTable::has_lost(std::int64_t created_before) const {
          });
 }
 
-bool PartitionTable::follows_buffered(const LostRange& range) const {
-  const auto found = partitions_.find(range.partition);
-  if (found == partitions_.end()) return false;
-  const RecordList& buffer = found->second.buffer;
-  const auto first = buffer.lower_bound(range.ts_min);
-  return first != buffer.end() && (*first).ts <= range.ts_max && (*first).offset < range.from;
+// --- Checkpoints ---
+
+void PartitionTable::restore_positions(const Checkpoint& checkpoint) {
+  for (const CheckpointPosition& position : checkpoint.positions)
+    if (restored_.insert_or_assign(position.partition, position).second)
+      restored_bytes_ += restored_bytes_of(position);
+  log_.restore(checkpoint);
 }
 
-Baseline PartitionTable::baseline(std::int64_t created_before) const {
+Checkpoint PartitionTable::positions(std::uint64_t k, std::int64_t t_end, const WindowBuffer& rest) {
+  INVARIANT(gaps_.empty(), "checkpoint {} would pass {} gaps", k, gaps_.size());
+  const ByPid<Append> first_left = rest.first_appends();
+
+  // A checkpoint has one position for a name. The rows are in the order of their listing, so that of the
+  // newest partition stays.
+  std::map<std::string_view, CheckpointPosition> named;
+  for (const Partition& partition : rows_) {
+    const auto left = first_left.find(partition.pid);
+    const std::uint64_t offset = left != first_left.end() ? left->second.offset : partition.position;
+
+    // Save nothing for a partition that was created after the window, and whose first records have left the
+    // log. Only a later window can report that loss, and a restart from the saved position would miss it.
+    if (partition.created_at >= t_end && offset > 0) continue;
+
+    if (rows_.size() > rows_max_) {
+      log_.put(position_key(partition.name, partition.id), offset, Use::tracked);
+    } else {
+      named[partition.name] = {.partition = partition.name, .offset = offset, .id = partition.id};
+    }
+  }
+
+  Checkpoint checkpoint{.k = k, .t_end = t_end, .positions = {}};
+  for (auto& [name, position] : named) checkpoint.positions.push_back(std::move(position));
+  log_.add_to(checkpoint, rows_max_);
+  return checkpoint;
+}
+
+std::optional<Checkpoint> PartitionTable::idle_positions(std::uint64_t k, std::int64_t t_end) {
+  if (log_.count(Use::idle) == 0) return std::nullopt;
+  Checkpoint checkpoint{.k = k, .t_end = t_end, .positions = {}};
+  log_.add_to(checkpoint, rows_max_);
+  return checkpoint;
+}
+
+Baseline PartitionTable::baseline(std::int64_t created_before, const WindowBuffer& buffer) const {
   Baseline out;
   const auto add = [&](const std::string& name, std::int64_t created_at, std::uint64_t offset) {
     if (created_at == 0 || created_at >= created_before) return;
     std::uint64_t& first = out.try_emplace(name, offset).first->second;
     first = std::min(first, offset);
   };
-  for (const auto& [name, partition] : partitions_)
-    add(name, partition.created_at,
-        partition.buffer.empty() ? partition.next : partition.buffer.front().offset);
+
+  const ByPid<Append> first_buffered = buffer.first_appends();
+  for (const Partition& partition : rows_) {
+    const auto buffered = first_buffered.find(partition.pid);
+    add(partition.name, partition.created_at,
+        buffered != first_buffered.end() ? buffered->second.offset : partition.position);
+  }
+  for (const Gap& gap : gaps_) add(gap.range.partition, gap.range.ts_min, gap.range.from);
   for (const LostRange& range : lost_) add(range.partition, range.ts_min, range.from);
   return out;
+}
+
+// --- Rows ---
+
+void PartitionTable::prune(std::int64_t t_end) {
+  const bool large = rows_.size() > rows_max_;
+  std::vector<Partition> kept;
+  for (Partition& partition : rows_) {
+    const bool all_committed = !partition.has_unread() && partition.last_write_at < t_end;
+    if (!all_committed || !(large || partition.deleted)) {
+      kept.push_back(std::move(partition));
+    } else if (partition.deleted) {
+      log_.erase(position_key(partition.name, partition.id));
+    } else {
+      log_.put(position_key(partition.name, partition.id), partition.position, Use::idle);
+    }
+  }
+
+  rows_ = std::move(kept);
+  row_of_ = ByPid<std::uint32_t>(rows_.size());
+  for (std::uint32_t index = 0; index < rows_.size(); ++index) row_of_.emplace(rows_[index].pid, index);
+  if (awaited_.empty()) awaited_ = {};
 }
 
 }  // namespace queen::sink::detail

@@ -20,6 +20,9 @@ std::int64_t saturating_add(std::int64_t a, std::int64_t b) {
   return out;
 }
 
+namespace {
+
+// Returns the next hour or day boundary, which the open window may not cross.
 std::optional<std::int64_t> boundary_of(Align align, std::int64_t t_prev,
                                         std::optional<std::int64_t> smallest_buffered) {
   if (t_prev != kNever) return next_boundary(align, t_prev);
@@ -27,37 +30,42 @@ std::optional<std::int64_t> boundary_of(Align align, std::int64_t t_prev,
   return next_boundary(align, *smallest_buffered);
 }
 
+}  // namespace
+
 CloseDecision decide_close(const EngineSettings& settings, const CloseInput& input,
-                           const PartitionTable& table) {
+                           const WindowBuffer& buffer) {
   CloseDecision out;
   out.t_prev = input.t_prev;
-  const auto smallest = table.min_timestamp();
-  const std::int64_t frontier = input.frontier.value_or(kForever);
-  const std::int64_t known = std::min(saturating_sub(input.safe_time, settings.guard_us), frontier);
+  const auto oldest = buffer.oldest();
+  const std::int64_t settled = saturating_sub(input.safe_time, settings.guard_us);
+  const std::int64_t known = std::min(settled, input.frontier);
+
+  // Find the latest possible end of a window that has a record.
+  std::int64_t cap = 0;
+  bool at_boundary = false;
   while (true) {
-    const auto boundary = boundary_of(settings.align, out.t_prev, smallest);
-    const std::int64_t cap = std::min(known, boundary.value_or(kForever));
+    const auto boundary = boundary_of(settings.align, out.t_prev, oldest);
+    cap = std::min(known, boundary.value_or(kForever));
+    at_boundary = boundary == cap;
     if (cap <= out.t_prev) return out;
-    const bool at_boundary = boundary == cap;
-    const bool any = smallest && *smallest < cap;
-    if (!any) {
-      if (!at_boundary) return out;
-      // The time range of a lake commit never crosses the configured boundary of an hour or a day. Skip all
-      // such periods without records at once, because the last commit may be arbitrarily old.
-      out.t_prev = std::max(cap, align_floor(settings.align, std::min(known, smallest.value_or(kForever))));
-      continue;
-    }
-    const bool old =
-        out.t_prev == kNever || input.safe_time >= saturating_add(out.t_prev, settings.max_window_us);
-    const bool reading = input.reading_from && *input.reading_from <= cap;
-    const bool by_age = old && !reading;
-    out.by_size = table.fills(settings.target_bytes, cap);
-    if (!out.by_size && !at_boundary && !by_age && input.forced == Forced::no) return out;
-    out.t_start = out.t_prev != kNever ? out.t_prev : align_floor(settings.align, *smallest);
-    out.t_end = cap;
-    INVARIANT(*out.t_start < cap, "a window from {} to {}", *out.t_start, cap);
-    return out;
+    if (oldest && *oldest < cap) break;
+    if (!at_boundary) return out;
+
+    // Skip all hours or days without records at once, because the last commit may be arbitrarily old.
+    out.t_prev = std::max(cap, align_floor(settings.align, std::min(known, oldest.value_or(kForever))));
   }
+
+  const bool old =
+      out.t_prev == kNever || input.safe_time >= saturating_add(out.t_prev, settings.max_window_us);
+  const bool still_reading = input.frontier < settled && !input.stalled;
+  const bool by_age = old && !still_reading;
+  const bool by_size = buffer.weight_before(cap) >= settings.target_bytes;
+  if (!by_size && !at_boundary && !by_age && input.forced == Forced::no) return out;
+
+  out.t_start = out.t_prev != kNever ? out.t_prev : align_floor(settings.align, *oldest);
+  out.t_end = by_size ? std::min(cap, buffer.time_at_weight(settings.target_bytes)) : cap;
+  INVARIANT(*out.t_start < *out.t_end, "a window from {} to {}", *out.t_start, *out.t_end);
+  return out;
 }
 
 }  // namespace queen::sink::detail

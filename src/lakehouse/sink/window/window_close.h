@@ -5,7 +5,7 @@
 #include <optional>
 
 #include "sink/format/layout.h"
-#include "sink/window/partition_table.h"
+#include "sink/window/window_buffer.h"
 #include "sink/window/window_engine.h"
 
 namespace queen::sink::detail {
@@ -20,12 +20,9 @@ struct CloseInput {
   // The end of the time range that the sink committed last, and so the start of the next. kNever if nothing
   // is committed yet and the sink starts at the queue's oldest record.
   std::int64_t t_prev = kNever;
-  // Every record older than this time is in a partition that the sink already knows to have new records.
-  std::int64_t safe_time = kNever;
-  std::optional<std::int64_t> frontier;
-  // The time before which the sink has read every record of the partitions that it is still reading from the
-  // log; nullopt if there are none.
-  std::optional<std::int64_t> reading_from;
+  std::int64_t safe_time = kNever;  // of the last complete pass of discovery
+  std::int64_t frontier = kNever;   // every older record is in the buffer, or accounted for
+  bool stalled = false;             // the last read has failed, so the frontier may not move for a long time
   Forced forced = Forced::no;
 };
 struct CloseDecision {
@@ -33,19 +30,12 @@ struct CloseDecision {
   std::optional<std::int64_t> t_start, t_end;
   // The start of the time range that the sink commits next, advanced past any hours or days without records.
   std::int64_t t_prev = kNever;
-  // True if the buffered records have reached the target size of one commit. The commit may then end before
-  // `t_end`, at the time by which they reach that size.
-  bool by_size = false;
 };
 
-// Returns the next hour or day boundary, which the window (the time range of one lake commit) being filled
-// may not cross.
-std::optional<std::int64_t> boundary_of(Align align, std::int64_t t_prev,
-                                        std::optional<std::int64_t> smallest_buffered);
 // Decides whether the open window (the time range of one lake commit) closes: by size, at an hour or day
 // boundary, when forced, or by age. Closing by age waits for records that are still being read; otherwise a
 // backlog would produce one tiny window per fetch.
 CloseDecision decide_close(const EngineSettings& settings, const CloseInput& input,
-                           const PartitionTable& table);
+                           const WindowBuffer& buffer);
 
 }  // namespace queen::sink::detail

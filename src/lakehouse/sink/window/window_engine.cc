@@ -16,36 +16,35 @@ WindowEngine::WindowEngine(EngineSettings settings, RestorePoint restored)
 
 WindowEngine::~WindowEngine() = default;
 
-std::vector<Action> WindowEngine::take_actions() {
+std::optional<Action> WindowEngine::next_action() {
   State& s = *state_;
-  std::vector<Action> actions;
-  if (s.missing || s.awaiting_completion) return actions;
+  if (s.missing || s.awaiting_completion || s.contradiction) return std::nullopt;
+
+  std::optional<Action> action;
   if (s.next_checkpoint) {
     INVARIANT(s.phase == EngineState::filling, "a checkpoint during the commit of window {}", s.closing.k);
-    s.awaiting_completion = true;
-    actions.emplace_back(CheckpointAction{*std::exchange(s.next_checkpoint, std::nullopt)});
-    return actions;
+    action = CheckpointAction{*std::exchange(s.next_checkpoint, std::nullopt)};
+  } else {
+    s.try_close();
+    if (s.phase != EngineState::filling) {
+      action = s.commit_step();
+    } else if (!s.draining) {
+      action = s.read_step();
+    }
   }
-  if (s.phase == EngineState::filling) s.try_close();
-  if (s.phase != EngineState::filling) {
-    actions.push_back(s.commit_step());
-    return actions;
-  }
-  s.update_complete_through();
-  if (s.draining) return actions;
-  s.schedule_seeks(actions);
-  s.schedule_fetches(actions);
-  s.schedule_discovery(actions);
-  s.schedule_idle(actions);
-  return actions;
+
+  s.awaiting_completion = action.has_value();
+  return action;
 }
 
 bool WindowEngine::about_to_close() const {
-  State& s = *state_;
-  if (s.phase != EngineState::filling || s.pass.completed == 0 || !s.t_prev) return false;
-  if (s.pass.wanted || s.draining) return s.draining;
-  if (s.table.queue_frontier(s.pass.last) >= s.wanted().end) return true;
-  return !s.redo && (s.force || s.decide(detail::Forced{s.deleted}).t_end);
+  const State& s = *state_;
+  if (s.next_checkpoint || !s.may_close()) return false;
+  return s.redo ? s.redo_is_read() : s.decide().t_end.has_value();
+}
+
+const std::optional<std::string>& WindowEngine::contradiction() const {
+  return state_->contradiction;
 }
 
 const std::optional<Intent>& WindowEngine::redo() const {
@@ -72,20 +71,20 @@ bool WindowEngine::between_windows() const {
   return state_->phase == EngineState::filling && !state_->redo;
 }
 
-bool WindowEngine::rereading() const {
-  State& s = *state_;
-  return !s.missing && (s.pass.completed == 0 ||
-                        s.table.queue_frontier(s.pass.last).value_or(detail::kForever) < *s.committed_end);
+bool WindowEngine::positions_known() const {
+  return state_->t_prev && state_->positions_known();
 }
 
 std::optional<Checkpoint> WindowEngine::checkpoint() {
   INVARIANT(between_windows(), "a checkpoint during window {}", state_->k + 1);
   State& s = *state_;
-  if (s.settings.checkpoint_every == 0 || s.missing || rereading() || s.table.has_lost()) return std::nullopt;
+  if (s.settings.checkpoint_every == 0 || s.missing || !s.positions_known()) return std::nullopt;
+  if (s.table.has_lost() || s.table.has_gaps()) return std::nullopt;
+
   // Drop any older checkpoint of the partitions' offsets that is still waiting to be uploaded. The new one
   // supersedes it, and may replace objects in the bucket that the older one refers to.
   s.next_checkpoint.reset();
-  return s.table.positions(s.k, *s.committed_end);
+  return s.table.positions(s.k, *s.committed_end, s.buffer);
 }
 
 void WindowEngine::on_checkpoint_stored() {
@@ -104,45 +103,40 @@ void WindowEngine::on_maintenance_committed() {
     s.next_checkpoint = checkpoint();
 }
 
-void WindowEngine::on_discovered(const ChangedPage& page) {
-  state_->discovered(page);
+void WindowEngine::on_discovered(ChangedPage page) {
+  state_->complete_action();
+  state_->discovered(std::move(page));
 }
 
 void WindowEngine::on_discovery_failed() {
-  INVARIANT(state_->pass.page_in_flight, "an unrequested discovery page has failed");
-  state_->pass.restart();
+  state_->complete_action();
+  state_->discovery.abandon_pass();
 }
 
-void WindowEngine::on_fetched(std::uint64_t call, FetchResponse response) {
+void WindowEngine::on_read(ReadResponse response) {
   State& s = *state_;
-  const auto found = s.calls.find(call);
-  INVARIANT(found != s.calls.end(), "response for unknown fetch call {}", call);
-  if (response.entries.size() != found->second.partitions.size()) return on_fetch_failed(call);
-  const State::Call completed = std::move(found->second);
-  s.calls.erase(found);
-  for (std::size_t i = 0; i < completed.partitions.size(); ++i) {
-    const auto& [partition, generation] = completed.partitions[i];
-    s.table.apply_fetch(*partition, generation, std::move(response.entries[i]), s.wanted(),
-                        completed.issued_at);
-  }
-  s.update_complete_through();
+  s.complete_action();
+  s.contradiction = s.table.advance(response.appends);
+  if (s.contradiction) return;
+
+  s.buffer.add(std::move(response.appends), std::move(response.blocks));
+  s.cursor = std::move(response.cursor);
+  s.read_to = std::max(s.read_to, response.frontier);
+  s.move_frontier();
 }
 
-void WindowEngine::on_fetch_failed(std::uint64_t call) {
+void WindowEngine::on_fetched(const FetchResponse& response) {
   State& s = *state_;
-  const auto found = s.calls.find(call);
-  INVARIANT(found != s.calls.end(), "failure for unknown fetch call {}", call);
-  for (const auto& [partition, generation] : found->second.partitions) s.table.release(*partition);
-  s.calls.erase(found);
+  s.complete_action();
+  auto closed = s.table.close_gaps(response.entries, s.t_prev.value_or(detail::kNever));
+  s.contradiction = std::move(closed.contradiction);
+  s.stalled = !closed.progress;
+  s.move_frontier();
 }
 
-void WindowEngine::on_seek_done(std::uint64_t seek, std::optional<std::uint64_t> offset) {
-  State& s = *state_;
-  const auto found = s.seeks.find(seek);
-  INVARIANT(found != s.seeks.end(), "result for unknown seek {}", seek);
-  const auto [partition, generation] = found->second.partitions.front();
-  s.table.apply_seek(*partition, generation, offset, found->second.issued_at);
-  s.seeks.erase(found);
+void WindowEngine::on_read_failed() {
+  state_->complete_action();
+  state_->stalled = true;
 }
 
 void WindowEngine::on_intent_written() {
@@ -158,17 +152,15 @@ void WindowEngine::on_committed() {
 }
 
 void WindowEngine::on_checkpoint_done() {
-  INVARIANT(state_->awaiting_completion && state_->phase == EngineState::filling,
-            "no checkpoint is being written");
-  state_->awaiting_completion = false;
+  state_->complete_action();
 }
 
 void WindowEngine::on_idle_done() {
   State& s = *state_;
-  s.idle_pending = false;
-  s.pass.cadence_due = true;
-  s.pass.parked = false;
-  s.table.unpark_all();
+  s.complete_action();
+  s.discovery.due = true;
+  s.discovery.parked = false;
+  s.stalled = false;
 }
 
 void WindowEngine::set_read_pace(ReadPace pace) {
@@ -210,19 +202,16 @@ std::vector<RemovedRange> WindowEngine::take_unverified_lost() {
 bool WindowEngine::accounted_for(std::int64_t ts) const {
   return ts < state_->committed_end || state_->all_committed();
 }
-bool WindowEngine::positions_known() const {
-  return state_->pass.completed > 0 && state_->t_prev && state_->table.seek_candidates(1).empty();
-}
 
 Baseline WindowEngine::baseline(std::int64_t created_before) const {
   INVARIANT(positions_known(), "a baseline before every partition has a position");
-  return state_->table.baseline(created_before);
+  return state_->table.baseline(created_before, state_->buffer);
 }
 std::optional<Checkpoint> WindowEngine::rest_of_baseline(std::int64_t start) {
   return state_->table.idle_positions(state_->k, start);
 }
-bool WindowEngine::buffers_removed_records() const {
-  return state_->table.buffers_removed_records();
+detail::ByPid<Append> WindowEngine::first_buffered() const {
+  return state_->buffer.first_appends();
 }
 void WindowEngine::add_lost(OffsetRanges lost) {
   state_->table.keep_lost(std::move(lost));
@@ -239,7 +228,7 @@ OffsetRanges WindowEngine::uncommitted_lost_ranges() const {
   return ranges;
 }
 std::uint64_t WindowEngine::buffered_weight() const {
-  return state_->table.weight();
+  return state_->buffer.weight();
 }
 
 std::optional<std::int64_t> WindowEngine::complete_through() const {
@@ -255,15 +244,15 @@ EngineStatus WindowEngine::status() const {
   out.k = s.k;
   out.t_end = s.committed_end;
   out.complete_through = s.complete_through;
-  out.safe_time = s.pass.highest_safe;
+  out.safe_time = s.discovery.highest_safe_time;
   if (out.complete_through && out.safe_time)
     out.lag_us = std::max<std::int64_t>(0, detail::saturating_sub(*out.safe_time, *out.complete_through));
   out.redo = s.redo.has_value();
-  out.buffered_weight = s.table.weight();
+  out.buffered_weight = s.buffer.weight();
   out.closed_weight = s.plan ? s.plan->weight : 0;
   out.checkpoint_bytes = s.table.restored_bytes();
   out.partitions = s.table.size();
-  out.swept_partitions = s.pass.swept;
+  out.swept_partitions = s.discovery.swept;
   return out;
 }
 

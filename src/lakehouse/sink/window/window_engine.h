@@ -1,8 +1,25 @@
 // A state machine that decides what to read from one queue and when to close a window. It has no I/O, clock
 // or threads. Each run of a queue restores a new engine from the KV documents.
-// The owner calls take_actions(), performs each action and calls its completion method exactly once, in any
-// order. During a drain, seek, discover and idle actions need not complete. No new action is issued while an
-// intent, upload or commit is outstanding, but in-flight reads may complete.
+//
+// A window must have exactly the queue's records of its range of time, so that another node can build it
+// again from its bounds alone. The engine keeps three times, and a window ends before all of them:
+//
+//   committed       frontier                  safe time
+//   ----|--------------|--------------------------|----------> log time
+//       | buffered     | discovered, not yet read | unknown
+//
+// 1. A *pass* of discovery lists the partitions written since the previous pass, with their last offsets. No
+//    record can appear before its *safe time*, so the engine then knows every offset up to that time.
+// 2. Reads return the queue's records in time order, up to the safe time. The *frontier* is the time before
+//    which every record has been read, or reported as lost (partition_table.h). If discovery finds nothing
+//    unread, the frontier moves to the safe time without a read.
+// 3. A window closes at the frontier or before it (window_close.h), and is committed.
+//
+// Since reads go by time, the buffer is always the beginning of what is left to copy. So a window can close
+// whenever memory is short, however many partitions the backlog has.
+//
+// The owner calls next_action(), performs the action and calls its completion method, before it asks for the
+// next.
 #pragma once
 
 #include <cstdint>
@@ -18,7 +35,7 @@
 #include "sink/format/window_plan.h"
 #include "sink/io/broker_port.h"
 #include "sink/model/bounds.h"
-#include "sink/window/seek.h"
+#include "sink/window/window_buffer.h"
 
 namespace queen::sink {
 
@@ -26,24 +43,15 @@ namespace queen::sink {
 // `latest` or `earliest` before it creates a WindowEngine.
 enum class StartFrom : std::uint8_t { latest, earliest, new_queues };
 
-// The smallest byte limit that a fetch gives to one partition.
-inline constexpr std::uint64_t kFetchEntryBytesMin = 4096;
-
 struct EngineSettings {
   std::uint64_t target_bytes = 128ULL << 20;  // size at which a window of records closes, by weight_of()
   std::int64_t max_window_us = 300'000'000;  // age at which a window of records closes, on the broker's clock
   std::int64_t guard_us = 5'000'000;
   Align align = Align::hour;
   StartFrom start = StartFrom::latest;
-  std::size_t fetch_calls_max = 4;  // most fetches in flight at once
-  std::size_t seeks_max = 4;        // most searches for an offset by timestamp in flight at once
-  std::size_t fetch_entries_max = kDefaultBounds.fetch_entries;      // most partitions in one fetch
-  std::uint64_t fetch_bytes_max = kDefaultBounds.fetch_entry_bytes;  // most bytes fetched for one partition
-  // The most payload bytes of one fetch, divided among its partitions. Bounds the memory used by in-flight
-  // fetches.
-  std::uint64_t fetch_call_bytes_max = 32ULL << 20;
+  std::uint64_t read_bytes_max = kDefaultBounds.read_bytes;      // of one read or fetch
+  std::size_t fetch_entries_max = kDefaultBounds.fetch_entries;  // most gaps in one fetch
   std::uint32_t discovery_page = kDefaultBounds.discovery_page;
-  std::int64_t discovery_slack_us = 2'000'000;
   std::uint64_t checkpoint_every = 20;  // save the read offsets after this many committed windows; 0 = never
   TrimErased trim_erased = {};
 };
@@ -66,23 +74,20 @@ struct RestorePoint {
 struct DiscoverAction {  // lists changed partitions; then call on_discovered() or on_discovery_failed()
   ChangedRequest request;
 };
-struct FetchAction {  // reads records from partitions; then call on_fetched() or on_fetch_failed()
-  std::uint64_t call = 0;
-  std::vector<FetchRequest> requests;
+struct ReadAction {  // reads the queue's next records; then call on_read() or on_read_failed()
+  ReadRequest request;
 };
-struct SeekAction {  // searches a partition for an offset by timestamp; then call on_seek_done()
-  std::uint64_t seek = 0;
-  std::string partition;
-  SeekBounds bounds;
-  std::int64_t t = 0;  // find the first offset at or after this time, in µs
-  std::optional<Uuid> id = {};
+// Fetches by offset what reads have passed without returning it; then call on_fetched() or on_read_failed().
+struct FetchAction {
+  std::vector<FetchRequest> requests;
 };
 // Saves in the KV store which records are about to be uploaded, so that the upload can be finished after a
 // crash; then call on_intent_written(). Not issued when such an upload is being finished.
 struct IntentAction {
   WindowBounds bounds;
   std::uint64_t records = 0;
-  // The offset ranges that the upload covers: first `lost_ranges` lost ones, then those of its records.
+  // The offset ranges that the upload covers: first `lost_ranges` lost ones, then as many of those of its
+  // records as an intent can hold.
   OffsetRanges offsets = {};
   std::size_t lost_ranges = 0;
   const WindowPlan* plan = nullptr;  // the records to be uploaded; valid until on_intent_written()
@@ -103,10 +108,8 @@ struct CheckpointAction {  // saves the read offsets, best effort; then call on_
   Checkpoint checkpoint;
 };
 struct IdleAction {};  // waits for one polling interval; then call on_idle_done()
-// A request from the engine to its caller. take_actions() may return seeks, fetches and a listing of
-// partitions together, in that order. Any other action is returned alone.
-using Action = std::variant<DiscoverAction, IntentAction, UploadAction, CommitAction, CheckpointAction,
-                            IdleAction, SeekAction, FetchAction>;
+using Action = std::variant<DiscoverAction, ReadAction, FetchAction, IntentAction, UploadAction, CommitAction,
+                            CheckpointAction, IdleAction>;
 
 enum class EngineState : std::uint8_t { filling, intent, upload, commit };
 
@@ -136,12 +139,14 @@ class WindowEngine {
   WindowEngine(const WindowEngine&) = delete;
   WindowEngine& operator=(const WindowEngine&) = delete;
 
-  // Returns the next actions for the caller to perform. Returns none if the engine is waiting for earlier
-  // actions to complete, the queue is missing, or the engine has finished stopping (begin_drain()).
-  std::vector<Action> take_actions();
-  // Predicts whether take_actions() will be slow, because it gathers the buffered records for an upload or
-  // evicts some. Both take time in proportion to the partitions concerned; everything else is quick.
+  // Returns what the caller must do next. Returns nullopt if the previous action has not completed, the queue
+  // is missing, or the engine has finished stopping (begin_drain()).
+  std::optional<Action> next_action();
+  // Returns whether next_action() will be slow, because it sorts the records of a window.
   bool about_to_close() const;
+  // Returns why the engine cannot go on, if discovery, a read and a fetch have contradicted each other. It
+  // then issues no more actions, so that no window lacks a record.
+  const std::optional<std::string>& contradiction() const;
 
   // Returns the description of an upload that was interrupted before this engine started, and that it must
   // finish first, if any.
@@ -154,12 +159,11 @@ class WindowEngine {
   // Returns whether no upload or commit of records is in progress, so that the caller may use the next commit
   // number for a change of its own, such as a merge of lake files.
   bool between_windows() const;
-  // Returns whether some partition may still be read at offsets that are already in the lake, as after a
-  // restart. Requires that a window has been committed.
-  bool rereading() const;
-  // Returns the partitions' read offsets as of the last commit. Returns nullopt if some have not reached the
-  // end of the committed time range, or are past lost offsets that no commit has reported. Requires
-  // between_windows() and at least one commit.
+  // Returns whether discovery has established every partition's position, which it does first after a start.
+  bool positions_known() const;
+  // Returns the partitions' positions as of the last commit. Returns nullopt if they are not known yet, or
+  // are past offsets that may be lost and that no commit has reported. Requires between_windows() and at
+  // least one commit.
   std::optional<Checkpoint> checkpoint();
   // Tells the engine that its latest checkpoint of read offsets is in the bucket. Parts of it that are
   // separate objects are then reused by later checkpoints, and not written again.
@@ -171,29 +175,24 @@ class WindowEngine {
   void on_maintenance_committed();
 
   // The caller reports the result of each action with one of the following methods.
-  void on_discovered(const ChangedPage& page);
-  void on_discovery_failed();  // the listing of partitions starts again at its first page
-  void on_fetched(std::uint64_t call,
-                  // A response with the wrong number of partitions counts as a failed fetch.
-                  FetchResponse response);
-  void on_fetch_failed(std::uint64_t call);
-  // `offset` is the result of the search by timestamp, or nullopt if the search failed.
-  void on_seek_done(std::uint64_t seek, std::optional<std::uint64_t> offset);
+  void on_discovered(ChangedPage page);
+  void on_discovery_failed();  // the pass starts again at its first page
+  void on_read(ReadResponse response);
+  void on_fetched(const FetchResponse& response);  // it must have an entry for each request
+  void on_read_failed();                           // the read or fetch is repeated after the next pass
   void on_intent_written();
   void on_uploaded();
   void on_committed();
   void on_checkpoint_done();
   void on_idle_done();
 
-  // How fast the sink reads. `narrow` is for a node over its memory budget: the engine reads only what the
-  // next upload needs, in one small fetch at a time. Reads cannot stop entirely, because a time range can be
-  // uploaded, and its memory freed, only when every partition has been read to its end.
+  // How far the sink reads. `narrow` is for a node over its memory budget: the engine then leaves the records
+  // in the log that are too recent for a window. Reads cannot stop entirely, because only a window that has
+  // been read to its end can be uploaded, and its memory freed.
   enum class ReadPace : std::uint8_t { full, narrow };
   void set_read_pace(ReadPace pace);
 
-  // Frees memory by making the next take_actions() start an upload early, up to the latest time to which all
-  // partitions have been read. If lagging partitions would limit that to less than half of the buffered
-  // records, the newer half is evicted instead, and the upload starts once the reads catch up.
+  // Frees memory by making the next next_action() close a window at the frontier, whatever its size and age.
   void force_close();
   // begin_drain() makes the engine stop reading, before it shuts down. With FinishOpen::yes, it also commits
   // the buffered records up to the time of the last complete listing of partitions. A commit in progress
@@ -206,9 +205,8 @@ class WindowEngine {
   bool missing() const;
   // Returns true if the queue was deleted. Buffered records are committed before missing() becomes true.
   bool deleted() const;
-  // Returns true if records are buffered that the broker's log no longer has, so that they would be lost if
-  // the sink restarted.
-  bool buffers_removed_records() const;
+  // Returns the oldest append of each partition that has buffered records.
+  detail::ByPid<Append> first_buffered() const;
 
   // If the sink starts at `latest`, returns the time that this was resolved to, once. The caller saves it,
   // and passes it back in RestorePoint::start after a restart.
@@ -218,13 +216,12 @@ class WindowEngine {
   std::uint64_t records_skipped() const;
   // Returns offset ranges that left the broker's log unread, but that may have been copied to the lake before
   // this engine started. The caller searches the lake, and passes those that it lacks to add_lost() before
-  // the next take_actions().
+  // the next next_action().
   std::vector<RemovedRange> take_unverified_lost();
   void add_lost(OffsetRanges lost);
   // Returns whether every known record up to time `ts` is either committed to the lake, or reported as lost
   // in a committed manifest.
   bool accounted_for(std::int64_t ts) const;
-  bool positions_known() const;
   // Returns the first offset that is not in the lake yet, for each partition created before `created_before`.
   // Call it only once every partition's read offset is known (positions_known()).
   Baseline baseline(std::int64_t created_before) const;

@@ -38,6 +38,9 @@ class BorrowedStore final : public s3::ObjectStore {
 class BorrowedPort final : public BrokerPort {
  public:
   explicit BorrowedPort(BrokerPort& to) : to_(to) {}
+  void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) override {
+    to_.read(std::move(queue), std::move(request), std::move(done));
+  }
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     to_.fetch(std::move(queue), std::move(requests), std::move(done));
   }

@@ -36,9 +36,9 @@ class FakeBroker final : public BrokerPort {
   std::optional<std::int64_t> pinned_safe;
   bool has_history = false;
   std::uint64_t compacted = 0;
-  std::uint64_t peak_fetch_bytes = 0;  // the largest total byte limit of a fetch
+  std::uint64_t peak_read_bytes = 0;  // the largest byte limit of a read
   std::uint64_t payload_bytes_read = 0;
-  std::uint64_t fetch_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
+  std::uint64_t read_calls = 0, changed_calls = 0, kv_calls = 0, kv_writes = 0;
 
   // Timestamps follow the clock and are strictly increasing.
   std::int64_t push(const std::string& queue, const std::string& partition, const std::string& payload) {
@@ -62,22 +62,28 @@ class FakeBroker final : public BrokerPort {
     rows[key] = KvRow{.value = value, .version = ++version_, .expires_at = std::nullopt};
   }
 
+  void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) override {
+    ++read_calls;
+    peak_read_bytes = std::max(peak_read_bytes, request.bytes_max);
+    auto respond = [this, queue, request = std::move(request), done = std::move(done)]() mutable {
+      if (take(fail_reads)) return done(down());
+      auto out = queues.contains(queue) ? at(queue).read(request) : FakeLog().read(request);
+      if (out)
+        for (const RecordView& record : Records(out->appends)) payload_bytes_read += record.payload.size();
+      done(std::move(out));
+    };
+    executor_.post_after(latency_us, std::move(respond));
+  }
+
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
-    ++fetch_calls;
-    std::uint64_t requested = 0;
-    for (const FetchRequest& request : requests) requested += request.bytes_max;
-    peak_fetch_bytes = std::max(peak_fetch_bytes, requested);
     auto respond = [this, queue, requests = std::move(requests), done = std::move(done)]() mutable {
       if (take(fail_reads)) return done(down());
       FetchResponse out;
       for (const FetchRequest& request : requests) {
         if (queues.contains(queue)) {
           out.entries.push_back(at(queue).fetch(request));
-          for (const RecordView record : out.entries.back().records)
-            payload_bytes_read += record.payload.size();
         } else {
-          out.entries.emplace_back();
-          out.entries.back().error = kErrorUnknown;
+          out.entries.emplace_back().error = kErrorUnknown;
         }
       }
       done(std::move(out));

@@ -8,6 +8,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <stdexcept>
 #include <string>
 #include <vector>
 
@@ -27,6 +28,7 @@ struct LogRecord {
   std::size_t id_size = 0;
 };
 struct LogPartition {
+  Pid pid;
   Uuid id;
   std::deque<LogRecord> records;
   std::uint64_t log_start = 0, next = 0;
@@ -41,10 +43,11 @@ class FakeLog {
   std::map<std::string, LogPartition> partitions;
   std::vector<std::string> order;  // partition names in creation order
   bool exists = true;
-  std::map<std::string, std::string> entry_errors;  // per partition
+  std::set<std::string> damaged;  // a read ends before the records of these partitions, and a fetch fails
+  std::set<std::int64_t> missed;  // a read passes the records with these timestamps, but a fetch finds them
   std::uint64_t records_per_response = 10'000;
   std::vector<Tombstone> tombstones;
-  mutable std::size_t rows_listed = 0, entries_fetched = 0;
+  mutable std::size_t rows_listed = 0, records_read = 0, entries_fetched = 0;
 
   // Advances the safe time without adding records.
   void tick(std::int64_t us) { now += us; }
@@ -54,6 +57,7 @@ class FakeLog {
       LogPartition& made = partitions[name];
       made.id.bytes[0] = static_cast<std::uint8_t>(++ids_ & 0xFF);
       made.id.bytes[1] = static_cast<std::uint8_t>(ids_ >> 8);
+      made.pid = Pid{static_cast<std::uint64_t>(ids_)};
       made.written_at = ++now;
     }
     return partitions[name];
@@ -89,8 +93,13 @@ class FakeLog {
   }
   ChangedRow row_of(const std::string& name) const {
     const LogPartition& one = partitions.at(name);
-    return {name,          one.id,         static_cast<std::int64_t>(one.next) - 1,
-            one.log_start, one.written_at, one.created_at};
+    return {.name = name,
+            .id = one.id,
+            .last_offset = static_cast<std::int64_t>(one.next) - 1,
+            .log_start = one.log_start,
+            .last_write_at = one.written_at,
+            .created_at = one.created_at,
+            .pid = one.pid};
   }
 
   ChangedPage changed(const ChangedRequest& request) const {
@@ -105,6 +114,7 @@ class FakeLog {
       const LogPartition& partition = partitions.at(order[at]);
       if (request.since_us && partition.written_at < *request.since_us) continue;
       page.partitions.push_back(row_of(order[at]));
+      if (request.locate_us) page.partitions.back().located = locate(partition, *request.locate_us);
       ++rows_listed;
     }
     if (at < order.size()) page.next = std::to_string(at);
@@ -112,15 +122,45 @@ class FakeLog {
       if (!page.next && tombstone.key > request.tombstones_after) page.tombstones.push_back(tombstone);
     return page;
   }
+  CallOutcome<ReadResponse> read(const ReadRequest& request) const {
+    std::map<std::int64_t, std::pair<const std::string*, const LogRecord*>> by_time;
+    for (const auto& [name, partition] : partitions) {
+      if (!exists || partition.written_at < request.from_us) continue;
+      for (auto at = first_from(partition, request.from_us); at != partition.records.end(); ++at)
+        if (at->ts < request.end_us && !missed.contains(at->ts)) by_time[at->ts] = {&name, &*at};
+    }
+
+    const auto blocks = std::make_shared<RecordBlocks>();
+    ReadResponse out{.appends = {}, .blocks = blocks, .cursor = {}, .frontier = request.end_us};
+    std::uint64_t bytes = 0;
+    for (const auto& [ts, found] : by_time) {
+      const auto& [name, record] = found;
+      if (damaged.contains(*name) && ts == request.from_us)
+        return tl::unexpected(make_call_error(CallClass::status, 500, "internal: the record is damaged"));
+      if (damaged.contains(*name) || bytes >= request.bytes_max ||
+          out.appends.size() >= records_per_response) {
+        out.frontier = ts;
+        break;
+      }
+
+      const std::string_view text = *record->text;
+      const RecordView view{record->offset, ts, text.substr(0, record->id_size),
+                            text.substr(record->id_size)};
+      bytes += out.appends.emplace_back(blocks->add(partitions.at(*name).pid, {&view, 1})).weight;
+      ++records_read;
+    }
+    return out;
+  }
   FetchedEntry fetch(const FetchRequest& request) const {
     FetchedEntry entry;
     ++entries_fetched;
-    if (const auto error = entry_errors.find(request.partition); error != entry_errors.end()) {
-      entry.error = error->second;
+    if (!exists || damaged.contains(request.partition)) {
+      entry.error = exists ? "DAMAGED" : kErrorUnknown;
       return entry;
     }
     const auto found = partitions.find(request.partition);
     if (found == partitions.end()) return entry;
+
     const LogPartition& partition = found->second;
     entry.id = partition.id;
     entry.high_watermark = partition.next;
@@ -129,22 +169,25 @@ class FakeLog {
       entry.error = kErrorOutOfRange;
       return entry;
     }
-    std::uint64_t bytes = 0;
-    std::vector<RecordView> records;
-    for (const LogRecord& record : partition.records) {
-      if (record.offset < request.offset) continue;
-      const std::string_view text = *record.text;
-      const std::string_view payload = text.substr(record.id_size);
-      bytes += std::max<std::size_t>(payload.size(), 1);
-      const bool full = bytes > request.bytes_max || records.size() >= records_per_response;
-      if (full && !records.empty()) break;
-      records.push_back({record.offset, record.ts, text.substr(0, record.id_size), payload});
-    }
-    entry.records = RecordList(records);
+    for (const LogRecord& record : partition.records)
+      if (record.offset >= request.offset && entry.records.size() < records_per_response)
+        entry.records.push_back({record.offset, record.ts});
     return entry;
   }
 
  private:
+  static std::deque<LogRecord>::const_iterator first_from(const LogPartition& partition, std::int64_t ts) {
+    return std::ranges::lower_bound(partition.records, ts, {}, &LogRecord::ts);
+  }
+  // As the broker does, it cannot tell the offset if the record before it is missing.
+  static std::optional<std::uint64_t> locate(const LogPartition& partition, std::int64_t ts) {
+    const auto first = first_from(partition, ts);
+    const std::uint64_t offset = first == partition.records.end() ? partition.next : first->offset;
+    const std::uint64_t after_older =
+        first == partition.records.begin() ? partition.log_start : std::prev(first)->offset + 1;
+    return offset == after_older ? std::optional(offset) : std::nullopt;
+  }
+
   int ids_ = 0;
 };
 
@@ -160,7 +203,7 @@ struct Shipped {
 inline Shipped shipped_of(const WindowPlan& plan) {
   Shipped out{plan.bounds, {}, {}, plan.lost, plan.weight};
   for (const PlannedPartition& partition : plan.partitions)
-    for (const RecordView record : partition.records) {
+    for (const RecordView& record : partition.records()) {
       out.records.emplace_back(partition.name, record.offset);
       out.texts.push_back(std::string(record.transaction_id) + std::string(record.payload));
     }
@@ -178,44 +221,42 @@ class Driver {
 
   // Simulates a new owner. Only the KV and bucket state survive.
   void restart() {
-    pending.clear();
+    pending.reset();
+    tombstones_after_.clear();
     engine_ = std::make_unique<WindowEngine>(settings_, RestorePoint{committed, intent, checkpoint});
     engine_->limit_named_partitions(named_partitions_max);
   }
-  // Moves the engine's next actions into `pending`.
-  std::size_t take() {
-    auto actions = engine_->take_actions();
-    for (Action& action : actions) {
-      note(action);
-      pending.push_back(std::move(action));
+  // Asks the engine for its next action, unless one is pending. Returns the pending action if it is a T.
+  template <class T = IdleAction>
+  const T* take() {
+    if (!pending) {
+      pending = engine_->next_action();
+      if (pending) note(*pending);
     }
-    return actions.size();
+    return pending ? std::get_if<T>(&*pending) : nullptr;
   }
-  // Performs one pending action.
-  void perform(std::size_t index) {
-    Action action = std::move(pending[index]);
-    pending.erase(pending.begin() + static_cast<std::ptrdiff_t>(index));
+  void perform() {
+    Action action = *std::exchange(pending, std::nullopt);
     std::visit([&](auto& a) { run(a); }, action);
   }
-  // Performs up to `steps` actions, until only an idle wait is pending.
+  // Performs up to `steps` actions, until the engine waits or has none.
   void settle(int steps = 10'000) {
-    while (steps-- > 0) {
-      take();
-      const auto at = std::find_if(pending.begin(), pending.end(), [](const Action& action) {
-        return !std::holds_alternative<IdleAction>(action);
-      });
-      if (at == pending.end()) return;
-      perform(static_cast<std::size_t>(at - pending.begin()));
+    while (steps-- > 0 && take<IdleAction>() == nullptr && pending) perform();
+  }
+  // Performs actions and lets time pass, until a T is pending.
+  template <class T>
+  const T& run_to() {
+    for (int step = 0; take<T>() == nullptr; ++step) {
+      if (!pending || step == 10'000) throw std::logic_error("the action does not come");
+      if (take<IdleAction>() != nullptr) log_.tick(kSecond);
+      perform();
     }
+    return *take<T>();
   }
   // Ends the idle wait after `us` of the broker's clock, then settles.
   void idle(std::int64_t us) {
     log_.tick(us);
-    for (std::size_t i = 0; i < pending.size(); ++i)
-      if (std::holds_alternative<IdleAction>(pending[i])) {
-        perform(i);
-        break;
-      }
+    if (pending && std::holds_alternative<IdleAction>(*pending)) perform();
     settle();
   }
   void idle_for(std::int64_t us, std::int64_t step = 2 * kSecond) {
@@ -228,6 +269,12 @@ class Driver {
     return out;
   }
 
+  std::vector<LostRange> all_lost() const {
+    std::vector<LostRange> out;
+    for (const Shipped& window : windows) append_ranges(out, window.lost);
+    return out;
+  }
+
   std::size_t named_partitions_max = SIZE_MAX;  // from the next restart()
 
   // Durable state.
@@ -237,45 +284,39 @@ class Driver {
   std::vector<Shipped> windows;
   std::map<std::uint64_t, Shipped> uploaded;
 
-  std::vector<Action> pending;
+  std::optional<Action> pending;
   // Observations for assertions.
   std::vector<std::string> trace;
   std::vector<ChangedRequest> passes;  // first pages
   std::vector<FetchAction> fetches;
-  std::size_t seeks = 0, intents = 0, idles = 0;
-  std::size_t calls_out_max = 0, entries_max = 0;
+  std::size_t reads = 0, intents = 0, idles = 0;
 
  private:
-  template <class T>
-  std::size_t out() const {
-    return static_cast<std::size_t>(std::count_if(
-        pending.begin(), pending.end(), [](const Action& a) { return std::holds_alternative<T>(a); }));
-  }
   void note(const Action& action) {
-    static const char* const kNames[] = {"discover",   "intent", "upload", "commit",
-                                         "checkpoint", "idle",   "seek",   "fetch"};
+    static const char* const kNames[] = {"discover", "read",   "fetch",      "intent",
+                                         "upload",   "commit", "checkpoint", "idle"};
     trace.emplace_back(kNames[action.index()]);
     if (const auto* a = std::get_if<DiscoverAction>(&action); a && a->request.after.empty())
       passes.push_back(a->request);
-    if (const auto* a = std::get_if<FetchAction>(&action)) {
-      fetches.push_back(*a);
-      calls_out_max = std::max(calls_out_max, out<FetchAction>() + 1);
-      entries_max = std::max(entries_max, a->requests.size());
-    }
-    seeks += std::holds_alternative<SeekAction>(action);
+    if (const auto* a = std::get_if<FetchAction>(&action)) fetches.push_back(*a);
+    reads += std::holds_alternative<ReadAction>(action);
     intents += std::holds_alternative<IntentAction>(action);
     idles += std::holds_alternative<IdleAction>(action);
   }
-  void run(DiscoverAction& a) { engine_->on_discovered(log_.changed(a.request)); }
+  void run(DiscoverAction& a) {
+    a.request.tombstones_after = tombstones_after_;
+    ChangedPage page = log_.changed(a.request);
+    if (!page.tombstones.empty()) tombstones_after_ = page.tombstones.back().key;
+    engine_->on_discovered(std::move(page));
+  }
+  void run(ReadAction& a) {
+    auto response = log_.read(a.request);
+    response ? engine_->on_read(*std::move(response)) : engine_->on_read_failed();
+  }
   void run(FetchAction& a) {
     FetchResponse response;
     for (const FetchRequest& request : a.requests) response.entries.push_back(log_.fetch(request));
-    engine_->on_fetched(a.call, std::move(response));
-  }
-  void run(SeekAction& a) {
-    Seek seek(a.partition, a.bounds, a.t);
-    while (!seek.finished()) seek.on_response(log_.fetch(seek.request()));
-    engine_->on_seek_done(a.seek, seek.result());
+    engine_->on_fetched(response);
   }
   void run(IntentAction& a) {
     intent = make_intent(a.bounds, {}, "test");
@@ -302,6 +343,7 @@ class Driver {
   FakeLog& log_;
   EngineSettings settings_;
   std::unique_ptr<WindowEngine> engine_;
+  std::string tombstones_after_;
   std::map<std::pair<std::uint64_t, Uuid>, CheckpointPart> parts_;
 };
 

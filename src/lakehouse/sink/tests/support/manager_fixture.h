@@ -114,6 +114,9 @@ class LinkedPort final : public BrokerPort {
  public:
   LinkedPort(TestEnv& env, Link& link) : env_(env), link_(link) { ++link_.ports; }
   ~LinkedPort() override { --link_.ports; }
+  void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) override {
+    if (!inject_failure(done)) env_.broker.read(std::move(queue), std::move(request), std::move(done));
+  }
   void fetch(std::string queue, std::vector<FetchRequest> requests, CallDone<FetchResponse> done) override {
     if (!inject_failure(done)) env_.broker.fetch(std::move(queue), std::move(requests), std::move(done));
   }
