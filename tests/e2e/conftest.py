@@ -13,6 +13,7 @@ from harness import Broker, Bucket
 from lake_directory import LakeDirectory
 from ports import free_port
 from requirements import SKIP_PREFIX
+from s3_servers import UNCONDITIONAL_KINDS, without_conditional_writes
 from schema_registry import SchemaRegistry
 from stopped_clock import StoppedClock, build_clock_library
 
@@ -166,11 +167,15 @@ def bucket_servers():
 @pytest.fixture
 def bucket(bucket_servers, request):
     """An empty bucket. The server is MinIO unless the test is parametrized with another, as by `s3_servers.on_both`."""
-    if getattr(request, "param", None) == "directory":
+    kind = getattr(request, "param", "minio")
+    if kind == "directory":
         yield LakeDirectory(request.getfixturevalue("work") / "lake")
-        return
-    with bucket_servers(getattr(request, "param", "minio")).new_bucket() as made:
-        yield made
+    elif kind in UNCONDITIONAL_KINDS:
+        with bucket_servers("minio").new_bucket() as made, without_conditional_writes(made, kind) as proxied:
+            yield proxied
+    else:
+        with bucket_servers(kind).new_bucket() as made:
+            yield made
 
 
 @pytest.fixture(scope="module")

@@ -4,17 +4,15 @@ import pytest
 
 from iceberg_readers import ICEBERG, PollingReader, wait_committed
 from lake import PushRecorder
-from s3_servers import on_directory_and
-from test_sink_crash import RetryingPusher, push_until_the_abort
+from s3_servers import UNCONDITIONAL_CASES, on_directory_and
+from test_sink_crash import POINTS, RetryingPusher, push_until_the_abort
 
 pytestmark = pytest.mark.xdist_group("readers")
-
-POINTS = ["after_intent", "mid_upload", "after_upload", "before_commit", "after_commit"]
 
 
 @pytest.mark.full
 @pytest.mark.long
-@on_directory_and("minio")
+@on_directory_and("minio", *UNCONDITIONAL_CASES)
 def test_a_reader_sees_only_whole_windows_and_each_record_once(make_broker, bucket):
     broker, pushed = make_broker(**bucket.settings("crash", **ICEBERG)), PushRecorder("crash")
     pusher = RetryingPusher(pushed)

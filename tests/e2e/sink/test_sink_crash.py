@@ -13,11 +13,12 @@ import requests
 from harness import data_keys
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from s3_proxy import DelayRequest
-from s3_servers import KINDS, alternate_servers, on_both, on_directory_and
+from s3_servers import KINDS, UNCONDITIONAL_CASES, UNCONDITIONAL_KINDS, alternate_servers, on_directory_and
 from sink_settings import FAST
 from waiting import wait_until
 
 MIB = 1024 * 1024
+POINTS = ["after_intent", "mid_upload", "after_upload", "before_commit", "after_commit"]
 UPLOADED = {"after_upload", "before_commit", "after_commit"}
 
 
@@ -110,7 +111,7 @@ def assert_unchanged(before: dict[str, bytes], after: dict[str, bytes]) -> None:
         ("mid_upload", "hour"),
         ("before_commit", "hour"),
     ],
-    also_directory=True,
+    also=("directory", *UNCONDITIONAL_KINDS),
 )
 def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, point, align):
     broker = make_broker(
@@ -139,7 +140,7 @@ def test_each_crash_point_recovers_without_further_pushes(make_broker, bucket, p
 
 
 @pytest.mark.sample(1)
-@on_directory_and(*KINDS)
+@on_directory_and(*KINDS, *UNCONDITIONAL_CASES)
 def test_a_redo_follows_the_intent_despite_changed_settings(make_broker, bucket):
     broker = make_broker(**{**bucket.settings("crash"), **FAST, "QUEEN_S3_CRASH_AT": "mid_upload"}).start()
     place, pushed = LakeLocation("crash", align="none"), PushRecorder("crash")
@@ -181,7 +182,7 @@ def test_short_windows_under_a_short_lease_never_fence_themselves(make_broker, b
 
 
 @pytest.mark.full
-@on_both
+@pytest.mark.parametrize("bucket", [*KINDS, *UNCONDITIONAL_CASES], indirect=True)
 def test_a_crash_between_two_parts_strands_one_part_and_the_redo_writes_both(make_broker, bucket):
     settings = {
         **bucket.settings("crash"),
@@ -310,7 +311,8 @@ def test_sigterm_waits_for_an_in_flight_put(make_broker, bucket, proxy):
 
 @pytest.mark.full
 @pytest.mark.serial
-@on_both
+# The late PUT has If-None-Match, so it would never be stored by a store that rejects the header.
+@pytest.mark.parametrize("bucket", [*KINDS, "ignores-condition"], indirect=True)
 def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothing(make_broker, bucket, proxy):
     pushed, place = PushRecorder("crash"), LakeLocation("crash", align="none")
     broker, code, seconds = drain_while_a_put_is_held(make_broker, bucket, proxy, pushed, 6, 2_000)
@@ -335,7 +337,7 @@ def test_an_expired_grace_period_keeps_the_intent_and_the_late_put_changes_nothi
 
 @pytest.mark.full
 @pytest.mark.on_disk
-@on_directory_and("minio")
+@on_directory_and("minio", *UNCONDITIONAL_CASES)
 def test_kill9_at_ten_random_moments_keeps_the_lake_correct(make_broker, bucket):
     seed = random.SystemRandom().randrange(1 << 32)
     print(f"seed {seed}")

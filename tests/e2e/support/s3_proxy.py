@@ -1,10 +1,12 @@
 """A fault-injecting proxy between the broker and the S3 server.
 
-Requests are forwarded unchanged, including the Host header, so the server still verifies their signatures."""
+Requests are forwarded unchanged, including the Host header, so the server still verifies their signatures. Only
+`IgnoreCondition` changes a request, and signs it again."""
 
 import contextlib
 import http.client
 import http.server
+import math
 import re
 import socket
 import socketserver
@@ -12,6 +14,10 @@ import threading
 import time
 import typing
 from urllib.parse import unquote, urlsplit
+
+from botocore.auth import S3SigV4Auth
+from botocore.awsrequest import AWSRequest
+from botocore.credentials import Credentials
 
 from ports import free_port
 
@@ -31,7 +37,7 @@ class Fault:
     def __init__(self, method: str, path: str, times: int):
         self.method, self.path, self.left, self.hits = method, re.compile(path), times, 0
 
-    def matches(self, method: str, path: str) -> bool:
+    def matches(self, method: str, path: str, headers: dict[str, str]) -> bool:
         return self.left > 0 and method == self.method and self.path.search(path) is not None
 
     def apply(self, handler: "Handler", body_length: int) -> None:
@@ -103,6 +109,43 @@ class HoldRequest(Fault):
         body = handler.rfile.read(body_length)
         self.deliver = lambda: handler.forward(body)[0]
         handler.drop()
+
+
+class ConditionFault(Fault):
+    """A fault applied to every request with `If-None-Match`, whatever its method and path."""
+
+    def __init__(self):
+        super().__init__("", "", math.inf)
+
+    def matches(self, method: str, path: str, headers: dict[str, str]) -> bool:
+        return "if-none-match" in map(str.lower, headers)
+
+
+class RejectCondition(ConditionFault):
+    """Responds as a store that does not implement the header."""
+
+    def apply(self, handler: "Handler", body_length: int) -> None:
+        handler.rfile.read(body_length)
+        handler.respond(501, [], (ERROR % "NotImplemented").encode())
+
+
+class IgnoreCondition(ConditionFault):
+    """Forwards the request without the header. The signature covers that header, so the proxy needs the keys."""
+
+    def __init__(self, access_key: str, secret_key: str):
+        super().__init__()
+        self.signer = S3SigV4Auth(Credentials(access_key, secret_key), "s3", "us-east-1")
+
+    def apply(self, handler: "Handler", body_length: int) -> None:
+        body = handler.rfile.read(body_length)
+        del handler.headers["If-None-Match"]
+
+        url = f"http://{handler.headers['Host']}{handler.path}"
+        request = AWSRequest(handler.command, url, dict(handler.headers.items()), body)
+        self.signer.add_auth(request)
+        handler.headers = request.headers
+
+        handler.respond(*handler.forward(body))
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
@@ -210,7 +253,7 @@ class Proxy:
         with self.lock:
             self.requests.append(RecordedRequest(method, path, headers, time.monotonic()))
             for fault in self.faults:
-                if fault.matches(method, path):
+                if fault.matches(method, path, headers):
                     fault.left -= 1
                     fault.hits += 1
                     return fault
