@@ -17,15 +17,15 @@ JAVA = ["java", "-Xmx1g", "-cp", str(servers.ROOT / ".toolchain/kafka/*")]
 CLUSTER_ID = "cXVlZW4tYmVuY2htYXJrcw"
 
 
-def tool(name: str, *arguments) -> str:
-    done = subprocess.run([*JAVA, name, *map(str, arguments)], capture_output=True, text=True)
+def tool(name: str, *arguments, java: list[str] = JAVA) -> str:
+    done = subprocess.run([*java, name, *map(str, arguments)], capture_output=True, text=True)
     if done.returncode != 0:
         raise SystemExit(f"{name} failed: {done.stdout} {done.stderr}")
     return done.stdout
 
 
 @contextlib.contextmanager
-def cluster(work: pathlib.Path, size: int):
+def cluster(work: pathlib.Path, size: int, java: list[str] = JAVA):
     """Yields the brokers' addresses and processes. Each process is both a broker and a controller."""
     ports = {node: (servers.free_port(), servers.free_port()) for node in range(1, size + 1)}
     voters = ",".join(f"{node}@127.0.0.1:{controller}" for node, (_, controller) in ports.items())
@@ -43,15 +43,17 @@ def cluster(work: pathlib.Path, size: int):
                         "controller.listener.names=CONTROLLER",
                         f"log.dirs={work}/kafka/{node}",
                         f"offsets.topic.replication.factor={size}",
+                        f"transaction.state.log.replication.factor={size}",
+                        f"transaction.state.log.min.isr={size // 2 + 1}",
                         "group.initial.rebalance.delay.ms=0",
                         "log.segment.delete.delay.ms=0",
                     ]
                 )
             )
-            tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", settings)
+            tool("kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config", settings, java=java)
             processes.append(
                 subprocess.Popen(
-                    [*JAVA, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings],
+                    [*java, "-Xms1g", "-XX:+UseG1GC", "kafka.Kafka", settings],
                     stdout=subprocess.DEVNULL,
                     stderr=subprocess.DEVNULL,
                 )

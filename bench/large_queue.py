@@ -42,11 +42,11 @@ OPERATIONS = {
 
 
 @contextlib.contextmanager
-def node(directory: pathlib.Path, settings: dict[str, str]):
+def node(directory: pathlib.Path, settings: dict[str, str], binary: pathlib.Path | None = None):
     """Unlike servers.queen(), it keeps the directory."""
     port = servers.free_port()
     with subprocess.Popen(
-        [servers.queen_binary],
+        [binary or servers.queen_binary],
         env=servers.queen_environment(port, directory, **settings),
         stdout=subprocess.DEVNULL,
         stderr=subprocess.DEVNULL,

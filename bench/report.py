@@ -20,6 +20,7 @@ NAMES = {
     "redis": "Redis",
     "kafka-flush": "Kafka, flush.messages=1",
     "kafka": "Kafka, no flush",
+    "connect": "Kafka with Connect",
     "baseline": "Queen, baseline",
     "http": "HTTP workload d",
 }

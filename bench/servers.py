@@ -85,6 +85,19 @@ class Server:
         fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def thread_cpu_seconds(self, prefixes: tuple[str, ...]) -> float:
+        """Of the living threads whose names have one of the prefixes. Unlike `stat`, `schedstat` has nanoseconds."""
+        nanoseconds = 0
+        for task in pathlib.Path(f"/proc/{self.process.pid}/task").iterdir():
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # the thread has ended
+                if (task / "comm").read_text().startswith(prefixes):
+                    nanoseconds += int((task / "schedstat").read_text().split()[0])
+        return nanoseconds / 1e9
+
+    def reset_peak_memory(self) -> None:
+        """Sets "VmHWM" to the resident memory of now; see proc_pid_clear_refs(5)."""
+        pathlib.Path(f"/proc/{self.process.pid}/clear_refs").write_text("5")
+
     def rss_mib(self, field: str = "VmRSS") -> float:
         """Resident memory now, with "VmHWM" at its peak, or with "RssAnon" without mapped files."""
         status = pathlib.Path(f"/proc/{self.process.pid}/status").read_text()

@@ -1,0 +1,115 @@
+"""The limits, goals and tables of `scripts/bench lake`. Each leaves out what needs a case that was not run.
+
+A case of the results has a list of rounds for each system that ran it: "queen", "baseline" or "connect".
+"""
+
+import report
+from lake_pipelines import WINDOW_SECONDS
+from report import Goal
+
+# The sink's CPU time as a share of the baseline's, with a partition for each customer.
+KEYED_CASES, KEYED_LIMIT, KEYED_GOAL = ("paired-keyed", "paired-paced", "paired-backlog"), 0.45, 0.33
+# In these, the sink may take as much CPU time as in the baseline's worst round.
+UNCHANGED_CASES = ("paired-numbered", "paired-shared")
+SUMMARY_COLUMNS = {
+    "cpu_us": "Server CPU, µs/record",
+    "peak_mib": "Peak MiB",
+    "produced_s": "Producer done, s",
+    "committed_s": "Last row committed, s",
+    "lag_p50_s": "Push to row, p50, s",
+    "lag_p99_s": "p99, s",
+}
+TABLE_COLUMNS = {
+    "row_bytes": "Bytes/row",
+    "by_city_ms": "Sum by city, CPU ms",
+    "by_sku_ms": "Sum by item, CPU ms",
+}
+
+
+def label(case: dict) -> str:
+    """Such as "16 partitions, 2 tasks, backlog"."""
+    tasks = case["tasks"] and f"{case['tasks']} task{'s' if case['tasks'] > 1 else ''}"
+    return ", ".join(part for part in (f"{case['partitions']:,} partitions", tasks, case["variation"]) if part)
+
+
+def system_of(case: dict) -> str:
+    return "connect" if "connect" in case else "queen"
+
+
+def median(case: dict, field: str) -> float:
+    return report.median(case[system_of(case)], field)
+
+
+def present(cases: dict, names) -> list[dict]:
+    return [cases[name] for name in names if name in cases]
+
+
+def better_connect(cases: dict) -> str | None:
+    """The name of the case with one task or with two, whichever took less CPU time."""
+    names = [name for name in ("connect-1", "connect-2") if name in cases]
+    return min(names, key=lambda name: median(cases[name], "cpu_us"), default=None)
+
+
+def headline(cases: dict) -> list[dict]:
+    """The cases of the plot and of the first table."""
+    return present(cases, (better_connect(cases), "numbered", "keyed", "million"))
+
+
+def against_baseline(case: dict, limit: float) -> Goal:
+    name = f"{label(case)}: sink CPU µs/record against the baseline"
+    return Goal.paired(name, case["queen"], case["baseline"], "sink_cpu_us", "<=", limit)
+
+
+def requirements(results: dict) -> list[Goal]:
+    """The limits on which --check fails."""
+    required = [against_baseline(case, KEYED_LIMIT) for case in present(results["cases"], KEYED_CASES)]
+    for case in present(results["cases"], UNCHANGED_CASES):
+        spread = report.cpu_limit(results, [one["sink_cpu_us"] for one in case["baseline"]], None)
+        required.append(against_baseline(case, spread))
+    return required
+
+
+def goals(results: dict) -> list[Goal]:
+    cases = results["cases"]
+    found = [against_baseline(case, KEYED_GOAL) for case in present(cases, KEYED_CASES)]
+
+    ratios = (
+        ("keyed", better_connect(cases), "cpu_us", "server CPU µs/record against Kafka with Connect", 0.6),
+        ("million", "keyed", "sink_cpu_us", "sink CPU µs/record against a tenth of the partitions", 1.5),
+    )
+    for name, other, field, what, limit in ratios:
+        if name in cases and other in cases:
+            ours, theirs = median(cases[name], field), median(cases[other], field)
+            found.append(Goal.ratio(f"{label(cases[name])}: {what}", ours, theirs, "<=", limit))
+
+    for case in present(cases, ("keyed", "http")):
+        windows = median(case, "lag_max_s") / WINDOW_SECONDS
+        found.append(Goal(f"{label(case)}: longest lag at the full rate, windows", windows, "<=", 3))
+    return found
+
+
+def case_table(cases: list[dict], columns: dict[str, str]) -> str:
+    rows = [
+        [f"{report.NAMES[system_of(case)]}, {label(case)}", *(report.number(median(case, field)) for field in columns)]
+        for case in cases
+    ]
+    sizes = " or ".join(f"{records:,}" for records in sorted({case["records"] for case in cases}))
+    return report.table([f"{sizes} orders", *columns.values()], rows)
+
+
+def tables(results: dict) -> dict[str, str]:
+    cases, texts = results["cases"], {}
+    unpaired = [case for case in cases.values() if "baseline" not in case]
+
+    if first := headline(cases):
+        texts["lake"] = case_table(first, SUMMARY_COLUMNS)
+    if others := [case for case in unpaired if case not in first]:
+        texts["lake-variations"] = case_table(others, SUMMARY_COLUMNS)
+    if queried := present(cases, (better_connect(cases), "numbered", "keyed", "typed")):
+        texts["lake-queries"] = case_table(queried, TABLE_COLUMNS)
+
+    if required := requirements(results):
+        texts["lake-requirements"] = report.goal_table(required)
+    if wanted := goals(results):
+        texts["lake-goals"] = report.goal_table(wanted, "Compared with")
+    return texts

@@ -1,0 +1,185 @@
+"""The Iceberg tables of `scripts/bench lake`: when each row was committed, whether the rows are right, and queries.
+
+A table is read from its files alone, so watching it costs the server that writes it nothing.
+"""
+
+import concurrent.futures
+import contextlib
+import gzip
+import json
+import pathlib
+import threading
+import time
+
+import duckdb
+import numpy
+from pyiceberg.table import StaticTable
+
+import sink_support
+from lake_orders import Orders, Sent
+
+POLL_SECONDS = 0.1
+BUCKET_URL = "s3://lake/"
+# Each query has a placeholder for the fields that it reads. Cents are summed, so the order of rows cannot matter.
+QUERIES = {
+    "by_city": "SELECT {city}, sum(round({total} * 100)::BIGINT) FROM {table} GROUP BY 1 ORDER BY 1",
+    "by_sku": (
+        "SELECT item.sku, sum(item.quantity) FROM (SELECT unnest({items}) AS item FROM {table}) GROUP BY 1 ORDER BY 1"
+    ),
+}
+# How to read the fields from a column for each, from the JSON payload, and from Queen's typed columns, which have no
+# lists.
+NESTED_FIELDS = {"order_id": "order_id", "city": "address.city", "total": "total", "items": "items"}
+PAYLOAD_FIELDS = {
+    "order_id": "(payload->>'order_id')::BIGINT",
+    "city": "payload->>'$.address.city'",
+    "total": "(payload->>'total')::DOUBLE",
+    "items": """from_json(payload->'items', '[{"sku": "VARCHAR", "quantity": "BIGINT"}]')""",
+}
+TYPED_FIELDS = PAYLOAD_FIELDS | {"order_id": "order_id", "city": "city", "total": "total"}
+
+
+class Table:
+    """A table that is being written. One thread polls it inside `watched()`, and the others only read the results."""
+
+    def __init__(self, metadata_pattern: str, store: sink_support.Store | None):
+        """`metadata_pattern` is the path or URL of a metadata file, with `{}` in place of the version hint."""
+        self.metadata_pattern, self.store = metadata_pattern, store
+        self.metadata_file = None
+        self.rows = 0
+        self.commit_times: dict[int, float] = {}  # by snapshot: the time of time.monotonic() when it was first seen
+
+    def read(self, location: str) -> bytes:
+        """Returns no bytes if the file does not exist."""
+        if location.startswith(BUCKET_URL):
+            with contextlib.suppress(self.store.client.exceptions.NoSuchKey):
+                return self.store.client.get_object(Bucket="lake", Key=location.removeprefix(BUCKET_URL))["Body"].read()
+        else:
+            with contextlib.suppress(FileNotFoundError):
+                return pathlib.Path(location).read_bytes()
+        return b""
+
+    def poll(self) -> None:
+        folder = self.metadata_pattern.rpartition("/")[0]
+        hint = self.read(f"{folder}/version-hint.text").decode().strip()
+        metadata_file = self.metadata_pattern.format(hint)
+        if not hint or metadata_file == self.metadata_file:
+            return
+
+        content = self.read(metadata_file)
+        metadata = json.loads(gzip.decompress(content) if hint.endswith(".gz") else content)
+        snapshots = {snapshot["snapshot-id"]: snapshot for snapshot in metadata["snapshots"]}
+        for snapshot_id in snapshots:
+            self.commit_times.setdefault(snapshot_id, time.monotonic())
+
+        # The count is set last, so a thread that has waited for it finds the times and the file.
+        self.metadata_file = metadata_file
+        if current := snapshots.get(metadata.get("current-snapshot-id")):
+            self.rows = int(current["summary"]["total-records"])
+
+    @contextlib.contextmanager
+    def watched(self, rows: int):
+        """Records commits while the block runs, and after it until the table has `rows` rows."""
+        stop = threading.Event()
+
+        def watch() -> None:
+            while self.rows < rows and not stop.wait(POLL_SECONDS):
+                self.poll()
+
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            watching = pool.submit(watch)
+            try:
+                yield
+                sink_support.wait_for(f"the commit of {rows:,} rows", watching.done, interval=0.01)
+                watching.result()
+            finally:
+                stop.set()
+
+    def data_files(self, downloads: pathlib.Path) -> dict[str, float]:
+        """Returns the local path and the commit time of each file. Files in a bucket are copied to `downloads`."""
+        properties = {}
+        if self.store:
+            properties = {
+                "s3.endpoint": self.store.about["endpoint"],
+                "s3.region": "us-east-1",
+                "s3.access-key-id": self.store.about["accessKey"],
+                "s3.secret-access-key": self.store.about["secretKey"],
+            }
+        table = StaticTable.from_metadata(self.metadata_file, properties)
+
+        files = {}
+        for manifest in table.current_snapshot().manifests(table.io):
+            for entry in manifest.fetch_manifest_entry(table.io):
+                path = entry.data_file.file_path.removeprefix("file:")
+                if path.startswith(BUCKET_URL):
+                    copy = downloads / f"{len(files)}.parquet"
+                    copy.write_bytes(self.read(path))
+                    path = str(copy)
+                files[path] = self.commit_times[entry.snapshot_id]
+        return files
+
+
+class Contents:
+    """The rows of a table that is no longer written, in DuckDB with one thread."""
+
+    def __init__(self, table: Table, fields: dict[str, str], downloads: pathlib.Path):
+        self.fields, self.files = fields, table.data_files(downloads)
+        self.database = duckdb.connect(config={"threads": 1})
+        self.database.execute("SET enable_progress_bar = false")
+        self.view(list(self.files)).create_view("lake")
+
+    def view(self, paths: list[str]) -> duckdb.DuckDBPyRelation:
+        return self.database.read_parquet(paths, union_by_name=True, hive_partitioning=False)
+
+    def commit_times(self, count: int) -> numpy.ndarray:
+        """Returns the commit time of each order, by id. Exits unless the table has the first `count`, once each."""
+        ids_by_file = {
+            path: self.view([path]).project(f"{self.fields['order_id']} AS id").fetchnumpy()["id"]
+            for path in self.files
+        }
+
+        ids = numpy.concatenate(list(ids_by_file.values()))
+        copies = numpy.bincount(ids, minlength=count)[:count]
+        if len(ids) != count or (copies != 1).any():
+            raise SystemExit(
+                f"the table has {len(ids):,} rows for {count:,} orders: "
+                f"{(copies == 0).sum():,} are missing and {(copies > 1).sum():,} duplicated"
+            )
+
+        times = numpy.empty(count)
+        for path, ids_of_file in ids_by_file.items():
+            times[ids_of_file] = self.files[path]
+        return times
+
+    def check_partitions(self, expected: int) -> None:
+        """Only for Queen, whose rows name their partition."""
+        (found,) = self.database.sql('SELECT count(DISTINCT "partition") FROM lake').fetchone()
+        if found != expected:
+            raise SystemExit(f"the table has rows of {found:,} partitions instead of {expected:,}")
+
+    def query_cpu_ms(self, orders: Orders) -> dict[str, float]:
+        """Runs each query. Exits unless it has the same result as on the orders that were sent."""
+        self.database.execute(
+            "CREATE TABLE sent AS SELECT address, total, items FROM read_json(?) LIMIT ?",
+            [str(orders.file), len(orders.payloads)],
+        )
+
+        times = {}
+        for name, query in QUERIES.items():
+            started = time.process_time()
+            result = self.database.sql(query.format(table="lake", **self.fields)).fetchall()
+            times[f"{name}_ms"] = round(1000 * (time.process_time() - started), 1)
+            if result != self.database.sql(query.format(table="sent", **NESTED_FIELDS)).fetchall():
+                raise SystemExit(f"the query {name} has a different result on the table than on the orders")
+        return times
+
+    def size(self) -> int:
+        """The bytes of the data files."""
+        return sum(pathlib.Path(path).stat().st_size for path in self.files)
+
+
+def lags(sent: list[Sent], commit_times: numpy.ndarray) -> dict[str, float]:
+    """Returns percentiles of the seconds from sending an order to the commit of its row."""
+    seconds = numpy.concatenate([commit_times[batch.ids.start : batch.ids.stop] - batch.time for batch in sent])
+    percentiles = {"lag_p50_s": 50, "lag_p99_s": 99, "lag_max_s": 100}
+    return {name: round(float(numpy.percentile(seconds, percent)), 2) for name, percent in percentiles.items()}
