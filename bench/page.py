@@ -15,6 +15,8 @@ from matplotlib.ticker import FuncFormatter, LogLocator, NullFormatter
 import ceiling
 import dedup
 import kafka
+import lake
+import lake_report
 import large_queue
 import peers
 import placement
@@ -24,7 +26,8 @@ import scaling
 from servers import ROOT
 
 BENCHMARKS = {
-    module.__name__: module for module in (peers, profiled, scaling, dedup, kafka, large_queue, placement, ceiling)
+    module.__name__: module
+    for module in (lake, peers, profiled, scaling, dedup, kafka, large_queue, placement, ceiling)
 }
 PAGES = (ROOT / "docs/performance.md", ROOT / "docs/operations/sizing.md")
 # The background is transparent. This grey and these colours have enough contrast with both white and black.
@@ -47,6 +50,12 @@ THEME = {
     "axes.titlesize": 11,
     "svg.fonttype": "none",
     "svg.hashsalt": "queen",
+}
+BAR_COLOURS = {"queen": STYLES["queen"][0], "connect": "#a371f7"}
+LAKE_PANELS = {
+    "cpu_us": "Server CPU, µs per record",
+    "peak_mib": "Peak memory, MiB",
+    "lag_p99_s": "Push to row, p99, s",
 }
 TICKS = FuncFormatter(lambda value, _: f"{value:,.10g}")
 
@@ -86,6 +95,25 @@ def draw_latency(figure: Figure, results: dict) -> None:
     figure.axes[0].set_ylabel("Delivery latency, ms")
 
 
+def draw_lake(figure: Figure, results: dict) -> None:
+    cases = lake_report.headline(results["cases"])
+    for axes, (field, title) in zip(figure.subplots(1, len(LAKE_PANELS), sharey=True), LAKE_PANELS.items()):
+        for system in dict.fromkeys(map(lake_report.system_of, cases)):
+            own = [case for case in cases if lake_report.system_of(case) == system]
+            values = [lake_report.median(case, field) for case in own]
+            names = [lake_report.label(case) for case in own]
+            bars = axes.barh(names, values, height=0.6, color=BAR_COLOURS[system], label=report.NAMES[system])
+            axes.bar_label(bars, [report.number(value) for value in values], padding=3)
+
+        # Each bar has its value, in place of an axis.
+        axes.set(title=title, xticks=[])
+        axes.margins(x=0.35)
+        axes.tick_params(left=False)
+        axes.spines["bottom"].set_visible(False)
+        axes.grid(False)
+    figure.axes[0].invert_yaxis()
+
+
 def save_plot(name: str, draw, results: dict) -> None:
     with matplotlib.rc_context(THEME):
         figure = Figure(figsize=(8, 3.8), layout="constrained")
@@ -113,7 +141,8 @@ def main() -> None:
         "machine": report.table(
             ["Benchmark", "Date", "Cores", "4 KiB appends with fdatasync, per second", "CPU steal time", "Redis"],
             [machine_row(name, results[name]) for name in BENCHMARKS],
-        )
+        ),
+        "lake-plot": "![CPU time, memory and lag of Queen and of Kafka with Connect](images/lake.svg)",
     }
     for name, module in BENCHMARKS.items():
         tables |= module.tables(results[name])
@@ -127,6 +156,7 @@ def main() -> None:
 
     for page in PAGES:
         page.write_text(re.sub(r"<!-- generated (\S+) -->.*?<!-- end -->", replace, page.read_text(), flags=re.S))
+    save_plot("lake", draw_lake, results["lake"])
     save_plot("partitions", draw_partitions, results["scaling"])
     save_plot("latency", draw_latency, results["scaling"])
 
