@@ -118,6 +118,8 @@ bool draw_registry(HistoryPlan& plan) {
   Rng rng(plan.seed, "registry");
   if (!plan.lake.sink || !rng.chance(25)) return false;
   plan.lake.sink->environment->registry.url = "http://registry";
+  // The real wait would delay the first window until the faults and the registrations are over.
+  plan.lake.sink->node.unknown_schema_wait_us = 100 * kMsUs;
   plan.node.registry_seed = rng.next();
   return true;
 }

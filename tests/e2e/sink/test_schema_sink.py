@@ -189,7 +189,7 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
         if line.startswith("queen_s3_undecoded_values_total")
     ]
     assert counter.endswith(f" {len(bad)}")
-    assert len(registry.requests) <= 48 * windows + 5
+    assert len(registry.requests) <= 48 * (windows + 1) + 5
     wait_healthy(broker, True)
 
 
@@ -222,6 +222,17 @@ def test_an_unavailable_registry_holds_the_window_and_no_producer(start, registr
     wait_healthy(broker, True)
     assert names(broker) == ["ada", "bob"]
     assert names(broker, queue="known") == ["known"] * 2
+
+
+@pytest.mark.full
+def test_a_registry_that_is_still_loading_its_schemas_leaves_no_null_payload(start, registry):
+    broker = start()
+    registry.fault = (404, b'{"error_code":40403,"message":"Schema not found"}')
+    push_serialized(broker, order(registry, "ada"))
+    wait_until(lambda: "waiting_for_unknown_schema" in broker.log(), explain=broker.log_tail)
+    registry.fault = None
+    wait_committed(broker, "orders", 1)
+    assert names(broker) == ["ada"]
 
 
 @pytest.mark.full

@@ -142,6 +142,7 @@ sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& w
   if (mistake != 0) expect_rejected(trace, variables, kInvalidSettings[mistake % kInvalidSettings.size()]);
   settings->environment->target_bytes = wanted.environment->target_bytes;
   settings->node.memory_bytes = wanted.node.memory_bytes;
+  settings->node.unknown_schema_wait_us = wanted.node.unknown_schema_wait_us;
   return *settings;
 }
 

@@ -376,7 +376,7 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   if (format.kind.format == lake::Format::parquet) {
-    auto decoder = co_await choose_decoder(context_, lease_, *action.plan, format);
+    auto decoder = co_await choose_decoder(context_, lease_, *action.plan, format, schema_lookups_);
     if (!decoder) co_return std::move(decoder.error());
     decoder_ = std::move(*decoder);
     auto columns = co_await choose_columns(context_, lease_, pointer_.columns);

@@ -73,6 +73,7 @@
 #include "sink/decoding/value_decoder.h"
 #include "sink/format/manifest.h"
 #include "sink/format/object_builder.h"
+#include "sink/registry/schema_lookup.h"
 #include "sink/table/table_writer.h"
 #include "sink/window/window_engine.h"
 
@@ -203,6 +204,7 @@ class CommitSequence {
   // Decodes to JSON the binary values of the records that are about to be uploaded. Held from the
   // announcement of the upload in the KV store until the upload.
   std::optional<ValueDecoder> decoder_;
+  LookupHistory schema_lookups_;
   TableWriter table_{context_, lease_};
   std::int64_t restored_at_us_ = 0;  // monotonic time at which this node recovered the queue's state
   // If an interrupted upload is being repeated: the offsets that the first attempt found to have left the log

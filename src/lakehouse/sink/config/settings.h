@@ -95,6 +95,9 @@ struct NodeSettings {
   std::uint64_t checkpoint_every = 20;
   std::int64_t maintenance_interval_us = 300'000'000;
   std::int64_t delete_grace_us = 3'600'000'000;
+  // How long a window waits before it asks the schema registry again for an id that was not found. No
+  // variable sets it; the simulator shortens it.
+  std::int64_t unknown_schema_wait_us = 10'000'000;
   std::string instance;  // this node's name in the sink's lease rows; never blank
   CrashPoint crash_at = CrashPoint::never;
   Bounds bounds = {};

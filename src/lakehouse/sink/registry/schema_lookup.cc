@@ -26,6 +26,10 @@ constexpr std::int64_t kSlowLookupsUs = 10 * kSecondUs;
 // How long a schema registry that answers for other schema ids may fail for one, before that id counts as
 // unknown.
 constexpr std::int64_t kRefusalPatienceUs = 60 * kSecondUs;
+// After a wait for unknown schema ids, a queue does not wait again for this many times as long.
+constexpr std::int64_t kUnknownWaitSpacing = 6;
+// How often a window begins its wait for unknown schema ids again because the registry has failed.
+constexpr int kUnknownWaitRestartsMax = 3;
 constexpr schema::SchemaId kProbeSchemaId = INT32_MAX;
 constexpr std::size_t kUnusableSchemasMax = 4096, kReasonBytesMax = 400;
 constexpr std::int64_t kUnusableSchemasUs = 600 * kSecondUs;
@@ -77,6 +81,11 @@ class SchemaLookup {
     // same way if it is repeated. So read them again: another node may meanwhile have stored a missing one
     // with a lower number.
     co_return co_await stored(highest_row(found_));
+  }
+
+  // Returns whether the result lacks a schema because the registry has answered "not found".
+  bool has_unknown_id() const {
+    return std::ranges::any_of(not_found_, [&](schema::SchemaId id) { return !found_.contains(id); });
   }
 
  private:
@@ -164,7 +173,8 @@ class SchemaLookup {
     const auto document = co_await ask(id);
     if (document) co_return co_await store(id, *document);
     const Error& error = document.error();
-    if (stop_ || error.code == Errc::not_found) co_return;
+    if (stop_) co_return;
+    if (error.code == Errc::not_found) co_return not_found_.push_back(id);
     if (error.code != Errc::unavailable) co_return remember_unusable(id, error.what);
 
     // Asking for a schema id that does not exist shows whether the whole registry is down, or fails only for
@@ -245,11 +255,41 @@ class SchemaLookup {
   const SchemaIdCounts& ids_;
   const std::string source_;
   StoredSchemas found_;
+  std::vector<schema::SchemaId> not_found_;
   bool refused_ = false;  // the schema registry is up, but has failed the request for some schema id
   // Monotonic time since which the registry has failed for single schema ids.
   std::int64_t refused_since_us_ = 0;
   std::optional<RunStop> stop_;
 };
+
+// Looks up a window's schemas, and believes "not found" only if the registry says so again after a wait.
+//
+// A registry that has just restarted may answer "not found" while it loads its schemas. The sink asks only
+// when a window closes, so it may not have seen the outage, and has to doubt every such answer.
+//
+// Any producer can send ids that do not exist, so the waits of a queue are spaced out: they take at most a
+// seventh of its time, and each costs one more lookup. A failed lookup is evidence of an outage, which
+// producers cannot forge, and allows a wait at once. `restarts_left` limits how often that happens to one
+// window after it has waited, so that a registry which keeps failing now and then cannot hold it for ever.
+Task<FoundSchemas> look_up_patiently(QueueContext& context, Lease& lease, const SchemaIdCounts& ids,
+                                     LookupHistory& history, int& restarts_left) {
+  SchemaLookup first(context, lease, ids, context.sink.schemas->source());
+  FoundSchemas found = co_await first.stored_or_fetched(kWindowMissesMax, context.schema_refused_since_us);
+  const bool may_wait = context.now_us() >= history.next_wait_us && restarts_left >= 0;
+
+  if (found && first.has_unknown_id() && may_wait) {
+    const std::int64_t wait_us = context.sink.node.unknown_schema_wait_us;
+    context.log.info("waiting_for_unknown_schema", {{"ms", wait_us / kMsUs}});
+    // A request to stop ends the wait but not the window, whose records may have left the log.
+    co_await context.interrupt.pause(wait_us);
+    history.next_wait_us = context.now_us() + kUnknownWaitSpacing * wait_us;
+    found = co_await look_up_schemas(context, lease, ids, kWindowMissesMax, context.schema_refused_since_us);
+    if (!found) --restarts_left;
+  }
+
+  if (!found) history.next_wait_us = 0;
+  co_return found;
+}
 
 // Counts how many of a window's binary values have each schema id. Returns nullopt if it has no binary value.
 std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan) {
@@ -308,11 +348,12 @@ Task<FoundSchemas> look_up_schemas(QueueContext& context, Lease& lease, const Sc
 }
 
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
-                                   WindowFormat& format) {
+                                   WindowFormat& format, LookupHistory& history) {
   const SinkContext& sink = context.sink;
   if (!sink.unit.decodes(context.queue)) co_return std::nullopt;
+  int restarts_left = kUnknownWaitRestartsMax;
   const auto find = [&](const SchemaIdCounts& ids) {
-    return look_up_schemas(context, lease, ids, kWindowMissesMax, context.schema_refused_since_us);
+    return look_up_patiently(context, lease, ids, history, restarts_left);
   };
   auto found = co_await wait_for_schemas(context, lease, plan, find);
   if (!found) co_return std::nullopt;

@@ -19,6 +19,12 @@ Task<tl::expected<StoredSchemas, RunStop>> look_up_schemas(QueueContext& context
                                                            const SchemaIdCounts& ids, int misses_max,
                                                            std::optional<std::int64_t>& refused_since_us);
 
+// What the lookups for a queue's earlier windows have shown. Forgetting it only repeats waits and requests.
+struct LookupHistory {
+  // Monotonic time before which no window waits for a schema id that the registry does not find.
+  std::int64_t next_wait_us = 0;
+};
+
 // The decoder for a window's binary values; unset if they are not decoded. choose_decoder() and
 // restore_decoder() retry until they are interrupted, and meanwhile the queue is unhealthy.
 using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
@@ -26,7 +32,7 @@ using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
 // returns the decoder. If it has to wait for the registry while memory is short, it returns an error with
 // `awaited_schemas`. The caller then frees its records and calls await_schemas().
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
-                                   WindowFormat& format);
+                                   WindowFormat& format, LookupHistory& history);
 // Returns the decoder for repeating an interrupted upload, from the stored schemas that `format` names. It
 // uses neither the schema registry nor the settings, so that the same bytes are written as in the first
 // attempt.

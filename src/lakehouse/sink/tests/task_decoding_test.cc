@@ -120,6 +120,53 @@ TEST_F(SinkDecoding, AnOutageHoldsOnlyAWindowWithANewId) {
   EXPECT_TRUE(node->snapshot().health.ok);
 }
 
+TEST_F(SinkDecoding, DoubtsAnUnknownIdWithoutHavingSeenAnOutage) {
+  registered.clear();
+  push_value(1);
+  const auto node = start();
+  ASSERT_TRUE(run_until([&] { return lookups > 0; }));
+  run_for(3 * kSecond);
+  EXPECT_FALSE(node->row().failing);
+
+  registered[1] = record_with("n");
+  run_for(20 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre(kOne));
+}
+
+TEST_F(SinkDecoding, DoubtsAnUnknownIdAfterAnOutageEvenIfItHasJustWaited) {
+  push_value(9);
+  const auto node = start();
+  ASSERT_TRUE(run_until([&] { return committed_k() == 1; }));
+
+  down = true;
+  push_value(2);
+  run_for(20 * kSecond);
+  down = false;
+  run_for(5 * kSecond);
+  registered[2] = record_with("n");
+  run_for(20 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre("", kOne));
+}
+
+TEST_F(SinkDecoding, NewBogusIdsInEveryWindowDelayOnlyTheFirstInAMinute) {
+  const auto node = start();
+  for (schema::SchemaId window = 1; window <= 3; ++window) {
+    for (schema::SchemaId i = 0; i < 100; ++i) push_value(1000 * window + i);
+    lookups = 0;
+    ASSERT_TRUE(run_until([&] { return committed_k() == window; }, 30 * kSecond));
+    EXPECT_EQ(lookups, window == 1 ? 2 * 48 : 48);
+  }
+}
+
+TEST_F(SinkDecoding, ARegistryThatFailsAfterEveryWaitCannotHoldAWindow) {
+  // Each lookup after a wait makes two requests, of which the second tests the whole registry.
+  on_lookup = [this](schema::SchemaId /*id*/) { down = lookups % 3 != 1; };
+  push_value(9);
+  const auto node = start();
+  run_for(100 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre(""));
+}
+
 TEST_F(SinkDecoding, WaitsForTheDataVersion) {
   broker.no_decoding = "upgrade every node";
   push_value(1);
@@ -191,8 +238,9 @@ TEST_F(SinkDecoding, GarbageThatIsLowerAndMoreFrequentCannotHideAnIdForGood) {
     push_value(1000);
     run_for(20 * kSecond);
   }
+  run_for(20 * kSecond);
   EXPECT_EQ(decoded().back(), kOne);
-  EXPECT_LE(lookups, 49 * static_cast<int>(committed_k()));
+  EXPECT_LE(lookups, 2 * 49 * static_cast<int>(committed_k()));
 }
 
 TEST_F(SinkDecoding, StoresALimitedNumberOfRows) {
