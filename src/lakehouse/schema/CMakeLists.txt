@@ -1,4 +1,5 @@
 queen_add_module(schema
+  comparison.cc
   decoder.cc
   document.cc
   registry.cc

@@ -58,6 +58,8 @@ queen_add_module(sink
   ownership/lease.cc
   ownership/presence.cc
   ownership/queue_assignment.cc
+  registry/registry_call.cc
+  registry/schema_check.cc
   registry/schema_lookup.cc
   runtime/bucket_monitor.cc
   runtime/queue_run.cc

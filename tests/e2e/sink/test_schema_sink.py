@@ -189,7 +189,7 @@ def test_bad_values_are_counted_and_never_stop_the_queue(start, registry):
         if line.startswith("queen_s3_undecoded_values_total")
     ]
     assert counter.endswith(f" {len(bad)}")
-    assert len(registry.requests) <= 48 * (windows + 1) + 5
+    assert len(registry.requests) <= 48 * (windows + 1) + 5 * windows + 5
     wait_healthy(broker, True)
 
 
@@ -233,6 +233,26 @@ def test_a_registry_that_is_still_loading_its_schemas_leaves_no_null_payload(sta
     registry.fault = None
     wait_committed(broker, "orders", 1)
     assert names(broker) == ["ada"]
+
+
+@pytest.mark.full
+def test_an_id_that_the_registry_gives_to_another_schema_holds_the_queue(start, registry):
+    broker = start()
+    value = registry.avro("orders", avro_record("Order", name="string", cents="long")).encode({"name": "a", "cents": 7})
+    push_serialized(broker, value)
+    wait_committed(broker, "orders", 1)
+
+    other = avro_record("Stock", sku="string", stock="long")
+    registry.fault = (200, json.dumps({"schema": json.dumps(other)}).encode())
+    push_serialized(broker, value)
+    wait_cause(broker, "has changed in the schema registry")
+    wait_healthy(broker, False)
+    assert names(broker) == ["a"]
+
+    registry.fault = None
+    wait_committed(broker, "orders", 2)
+    wait_healthy(broker, True)
+    assert names(broker) == ["a", "a"]
 
 
 @pytest.mark.full

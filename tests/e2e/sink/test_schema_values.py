@@ -114,7 +114,7 @@ def check(make_broker, bucket, registry):
                     ),
                 )
                 assert cells == [cell(judged, pointer, convert) for pointer, (_, convert) in typed.items()]
-        assert len(set(ids := [path for path in registry.requests if "/ids/" in path])) == len(ids) >= 3
+        assert len({path for path in registry.requests if "/ids/" in path}) >= 3
 
     return run
 

@@ -272,19 +272,25 @@ class AvroDecoder final : public Decoder {
 
 }  // namespace
 
-Compiled compile_avro(const Document& document) {
+Result<std::string> canonical_avro(const Document& document) {
   std::string texts;
   JsonWriter list(texts);
   list.open('[');
   for (const Reference& reference : document.references) list.text(reference.text);
   list.text(document.text).close(']');
   const AvroOutput output = queen_avro_type_table({texts.data(), texts.size()});
-  const std::string table(output.data, output.size);
+  std::string table(output.data, output.size);
   queen_avro_free(output);
   if (!output.ok) return Error{Errc::invalid, table};
-  auto types = wire::from_json<std::vector<AvroType>>(table, "its types");
+  return table;
+}
+
+Compiled compile_avro(const Document& document) {
+  const auto table = canonical_avro(document);
+  if (!table) return table.error();
+  auto types = wire::from_json<std::vector<AvroType>>(*table, "its types");
   if (!types) return types.error();
-  return std::make_shared<const AvroDecoder>(std::move(*types), table.size());
+  return std::make_shared<const AvroDecoder>(std::move(*types), table->size());
 }
 
 }  // namespace queen::schema

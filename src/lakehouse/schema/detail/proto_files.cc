@@ -11,6 +11,7 @@
 #include <set>
 
 #include "base/text.h"
+#include "schema/detail/formats.h"
 
 namespace queen::schema {
 namespace {
@@ -323,7 +324,58 @@ class FileBuilder final : pb::io::ErrorCollector, pb::DescriptorPool::ErrorColle
   std::size_t memory_bytes_ = 4096;
 };
 
+// Removes the differences between equivalent definitions: the order of fields, in which registries differ,
+// and the empty options that remain of those that decoding ignores. The order of messages is kept, because a
+// value refers to its message by position.
+void normalize_definitions(pb::Message& part) {
+  if (part.GetDescriptor() == pb::DescriptorProto::descriptor()) {
+    auto& members = *static_cast<pb::DescriptorProto&>(part).mutable_field();
+    std::sort(members.pointer_begin(), members.pointer_end(),
+              [](const auto* one, const auto* other) { return one->number() < other->number(); });
+  }
+
+  const pb::Reflection& access = *part.GetReflection();
+  std::vector<const pb::FieldDescriptor*> fields;
+  access.ListFields(part, &fields);
+  for (const pb::FieldDescriptor* field : fields) {
+    if (field->message_type() == nullptr) continue;
+    if (field->is_repeated()) {
+      for (int i = 0; i < access.FieldSize(part, field); ++i)
+        normalize_definitions(*access.MutableRepeatedMessage(&part, field, i));
+    } else if (access.GetMessage(part, field).ByteSizeLong() == 0) {
+      access.ClearField(&part, field);
+    }
+  }
+}
+
+// Adds the definitions in `file` and its imports to `files`, by the name of their file.
+void collect_definitions(const pb::FileDescriptor& file, std::map<std::string, std::string>& files) {
+  const auto [entry, is_new] = files.try_emplace(std::string(file.name()));
+  if (!is_new) return;
+
+  pb::FileDescriptorProto definitions;
+  file.CopyTo(&definitions);
+  definitions.clear_dependency();
+  definitions.clear_public_dependency();
+  normalize_definitions(definitions);
+  if (file.message_type_count() + file.enum_type_count() > 0) entry->second = definitions.SerializeAsString();
+
+  for (int i = 0; i < file.dependency_count(); ++i) collect_definitions(*file.dependency(i), files);
+}
+
 }  // namespace
+
+Result<std::string> canonical_protobuf(const Document& document) {
+  pb::DescriptorPool pool;
+  const auto built = build_proto_files(document, pool);
+  if (!built) return built.error();
+
+  std::map<std::string, std::string> files;
+  collect_definitions(*built->root, files);
+  std::string canonical;
+  for (const auto& [name, definitions] : files) canonical += definitions;
+  return canonical;
+}
 
 Result<ProtoFiles> build_proto_files(const Document& document, pb::DescriptorPool& pool) {
   return FileBuilder(pool).build(document);

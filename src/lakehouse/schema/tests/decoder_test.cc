@@ -11,6 +11,7 @@
 
 #include "base/text.h"
 #include "base/varint.h"
+#include "schema/comparison.h"
 #include "schema/detail/proto_files.h"
 
 namespace queen::schema {
@@ -284,6 +285,23 @@ TEST(JsonSchema, KeepsTheValueOnOneLineAndProposesColumns) {
   EXPECT_EQ(json_of(document, hex_lower(" [1,\n2.50]\n")), "[1, 2.50]");
   for (const char* text : {"", "1 2", "\"\xff\""}) EXPECT_EQ(json_of(document, hex_lower(text)), "damaged");
   EXPECT_EQ(columns_of(document), "a_b /a~1b long;value1 /1 timestamp;");
+}
+
+TEST(SchemaComparison, IgnoresWhatDecodingIgnores) {
+  const auto alike = [](Type type, const char* one, const char* other) {
+    return decodes_alike({type, one}, {type, other});
+  };
+  EXPECT_TRUE(alike(Type::avro, R"("long")", R"({ "doc": "a count", "type": "long" })"));
+  EXPECT_FALSE(alike(Type::avro, R"("long")", R"({"type":"long","logicalType":"timestamp-millis"})"));
+  EXPECT_FALSE(alike(Type::avro, R"("long")", "no schema"));
+  EXPECT_TRUE(alike(Type::json, "{}", R"({"type":"object"})"));
+  EXPECT_FALSE(decodes_alike({Type::json, R"("long")"}, {Type::avro, R"("long")"}));
+
+  const char* proto = "syntax='proto3'; message M { int32 a=1; N b=2; } message N {}";
+  EXPECT_TRUE(alike(Type::protobuf, proto, R"(syntax = "proto3"; option java_package = "x";  // a comment
+      message M { .N b = 2 [deprecated = true]; int32 a = 1; } message N {})"));
+  EXPECT_FALSE(alike(Type::protobuf, proto, "syntax='proto3'; message M { int32 c=1; N b=2; } message N {}"));
+  EXPECT_FALSE(alike(Type::protobuf, proto, "syntax='proto3'; message N {} message M { int32 a=1; N b=2; }"));
 }
 
 }  // namespace

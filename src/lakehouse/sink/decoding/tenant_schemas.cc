@@ -51,8 +51,13 @@ StoredSchemas TenantSchemas::compiled(const std::string& source) const {
 
 StoredSchema TenantSchemas::add(const std::string& source, schema::SchemaId id, std::string_view row) {
   StoredSchema stored;
-  if (const auto in = wire::from_json<SchemaRowDocument>(row, "the schema row"))
-    stored = {in->row, decoder_or_null(schema::parse_document(in->schema.text))};
+  if (const auto in = wire::from_json<SchemaRowDocument>(row, "the schema row")) {
+    auto document = schema::parse_document(in->schema.text);
+    stored.row = in->row;
+    stored.decoder = decoder_or_null(document);
+    if (document) stored.document = std::make_shared<const schema::Document>(std::move(*document));
+  }
+
   const MutexLock lock(mutex_);
   return compiled_[source].try_emplace(id, std::move(stored)).first->second;
 }

@@ -24,7 +24,8 @@ namespace queen::sink {
 
 struct StoredSchema {
   std::uint32_t row = 0;  // sequence number of the schema's KV row: from 1, in the order of storing
-  std::shared_ptr<const schema::Decoder> decoder;  // null if the schema's KV row is damaged
+  std::shared_ptr<const schema::Decoder> decoder;    // null if the schema's KV row is damaged
+  std::shared_ptr<const schema::Document> document;  // the source of `decoder`; set whenever that is
 };
 using StoredSchemas = std::map<schema::SchemaId, StoredSchema>;
 

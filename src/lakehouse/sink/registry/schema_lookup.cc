@@ -6,6 +6,7 @@
 #include "config/reader.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/context/on_builder.h"
+#include "sink/registry/registry_call.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -170,7 +171,7 @@ class SchemaLookup {
   Task<void> fetch(schema::SchemaId id) {
     if (const auto known = sink_.unusable_schemas.find(id); known != sink_.unusable_schemas.end())
       co_return report_unusable(id, known->second);
-    const auto document = co_await ask(id);
+    const auto document = co_await ask_registry(context_, lease_, id, stop_);
     if (document) co_return co_await store(id, *document);
     const Error& error = document.error();
     if (stop_) co_return;
@@ -179,31 +180,12 @@ class SchemaLookup {
 
     // Asking for a schema id that does not exist shows whether the whole registry is down, or fails only for
     // `id`.
-    const auto probe = co_await ask(kProbeSchemaId);
+    const auto probe = co_await ask_registry(context_, lease_, kProbeSchemaId, stop_);
     if (stop_) co_return;
     refused_ = probe || probe.error().code != Errc::unavailable;
     if (!refused_ || context_.now_us() < refused_since_us_ + kRefusalPatienceUs)
       co_return fail(fmt::format("waiting for schema {} of the schema registry: {}", id, error.what));
     report_unusable(id, error.what);
-  }
-
-  // Fetches one schema from the registry. A request to stop is checked only after a second, so that a sink
-  // which is shutting down still commits its buffered records if the registry is quick.
-  Task<Result<schema::Document>> ask(schema::SchemaId id) {
-    std::stop_source cancel;
-    Signal answered(sink_.executor);
-    Result<schema::Document> answer;
-    sink_.schemas->registry().fetch(id, cancel.get_token(), [&](Result<schema::Document> result) {
-      answer = std::move(result);
-      sink_.executor.post([&answered] { answered.set(); });
-    });
-    while (true) {
-      const bool done = co_await answered.wait_for(kSecondUs);
-      if (done && lease_.lost()) stop_ = lost_lease();
-      if (done) co_return answer;
-      if (!stop_) stop_ = interrupted(context_, lease_);
-      if (stop_) cancel.request_stop();
-    }
   }
 
   // Stores a schema in a KV row, with the next sequence number. That row and the row with the tenant's totals
@@ -352,8 +334,12 @@ Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const Wi
   const SinkContext& sink = context.sink;
   if (!sink.unit.decodes(context.queue)) co_return std::nullopt;
   int restarts_left = kUnknownWaitRestartsMax;
-  const auto find = [&](const SchemaIdCounts& ids) {
-    return look_up_patiently(context, lease, ids, history, restarts_left);
+  const auto find = [&](const SchemaIdCounts& ids) -> Task<FoundSchemas> {
+    FoundSchemas schemas = co_await look_up_patiently(context, lease, ids, history, restarts_left);
+    if (!schemas) co_return schemas;
+    const auto stop = co_await check_schemas(context, lease, *schemas, plan.bounds.t_end, history.checks);
+    if (stop) co_return tl::unexpected(*stop);
+    co_return schemas;
   };
   auto found = co_await wait_for_schemas(context, lease, plan, find);
   if (!found) co_return std::nullopt;
@@ -384,6 +370,11 @@ Task<RunStop> await_schemas(QueueContext& context, Lease& lease, const RunStop& 
     const auto ended = co_await pause_for_schemas(context, lease, found.error().why);
     if (ended) co_return *ended;
     found = co_await look_up_schemas(context, lease, ids, kWindowMissesMax, context.schema_refused_since_us);
+    if (!found) continue;
+
+    SchemaChecks no_earlier_checks;
+    const auto unresolved = co_await check_schemas(context, lease, *found, 0, no_earlier_checks);
+    if (unresolved) found = tl::unexpected(*unresolved);
   }
   if (!found) co_return found.error();
   co_return RunStop{QueueState::claiming, ""};

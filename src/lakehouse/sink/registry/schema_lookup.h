@@ -4,6 +4,7 @@
 
 #include "sink/context/sink_context.h"
 #include "sink/decoding/value_decoder.h"
+#include "sink/registry/schema_check.h"
 
 namespace queen::sink {
 
@@ -23,14 +24,15 @@ Task<tl::expected<StoredSchemas, RunStop>> look_up_schemas(QueueContext& context
 struct LookupHistory {
   // Monotonic time before which no window waits for a schema id that the registry does not find.
   std::int64_t next_wait_us = 0;
+  SchemaChecks checks;
 };
 
 // The decoder for a window's binary values; unset if they are not decoded. choose_decoder() and
 // restore_decoder() retry until they are interrupted, and meanwhile the queue is unhealthy.
 using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
-// Finds the schemas for the first attempt to upload a window, records the choice in `format.decoding`, and
-// returns the decoder. If it has to wait for the registry while memory is short, it returns an error with
-// `awaited_schemas`. The caller then frees its records and calls await_schemas().
+// Finds and checks the schemas for the first attempt to upload a window, records the choice in
+// `format.decoding`, and returns the decoder. If it has to wait for the registry while memory is short, it
+// returns an error with `awaited_schemas`. The caller then frees its records and calls await_schemas().
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                    WindowFormat& format, LookupHistory& history);
 // Returns the decoder for repeating an interrupted upload, from the stored schemas that `format` names. It

@@ -221,6 +221,69 @@ TEST_F(SinkDecoding, AnotherRegistryHasItsOwnIds) {
   EXPECT_THAT(decoded(), ElementsAre(kOne, R"({"m":1})"));
 }
 
+TEST_F(SinkDecoding, AChangedSchemaHoldsTheQueueUntilTheRegistryIsRestored) {
+  push_value(1);
+  const auto node = start();
+  run_for(20 * kSecond);
+
+  registered[1] = record_with("m");
+  push_value(1);
+  run_for(200 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre(kOne));
+  EXPECT_FALSE(node->snapshot().health.ok);
+  EXPECT_THAT(node->row().last_error.value().message, HasSubstr("schema 1 has changed"));
+
+  registered[1] = record_with("n");
+  run_for(20 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre(kOne, kOne));
+  EXPECT_TRUE(node->snapshot().health.ok);
+
+  down = true;
+  push_value(1);
+  run_for(20 * kSecond);
+  EXPECT_THAT(decoded(), ElementsAre(kOne, kOne, kOne));
+  EXPECT_THAT(node->row().last_error.value().message, HasSubstr("could not be checked: status 403"));
+}
+
+TEST_F(SinkDecoding, AKnownChangeOutlastsARestartAndAnOutageUntilItIsAccepted) {
+  push_value(1);
+  mirror();
+  registered[1] = record_with("m");
+  push_value(1);
+  mirror();
+
+  down = true;
+  mirror();
+  EXPECT_THAT(decoded(), ElementsAre(kOne));
+
+  down = false;
+  unit.registry.url = "http://registry:80";
+  mirror();
+  EXPECT_THAT(decoded(), ElementsAre(kOne, R"({"m":1})"));
+}
+
+TEST_F(SinkDecoding, FormattingIsNoChangeAndAWindowAsksOnceForAnId) {
+  push_value(1);
+  mirror();
+  registered[1].text = R"({"fields": [{"type": {"type": "long"}, "name": "n", "doc": "a count"}],
+                           "name": "R", "type": "record"})";
+  for (int i = 0; i < 3; ++i) push_value(1);
+  lookups = 0;
+  mirror();
+  EXPECT_THAT(decoded(), Contains(kOne).Times(4));
+  EXPECT_EQ(lookups, 1);
+}
+
+TEST_F(SinkDecoding, ARedoDoesNotCheckItsSchemas) {
+  push_value(1);
+  crash_in_upload();
+  registered[1] = record_with("m");
+  lookups = 0;
+  mirror();
+  EXPECT_THAT(decoded(), ElementsAre(kOne));
+  EXPECT_EQ(lookups, 0);
+}
+
 TEST_F(SinkDecoding, ValidIdsDoNotCountAgainstTheLookups) {
   for (schema::SchemaId id = 1; id <= 100; ++id) {
     registered[id] = record_with("n");
@@ -245,6 +308,7 @@ TEST_F(SinkDecoding, GarbageThatIsLowerAndMoreFrequentCannotHideAnIdForGood) {
 
 TEST_F(SinkDecoding, StoresALimitedNumberOfRows) {
   store_row(4096, 2);
+  registered[2] = record_with("n");
   for (const schema::SchemaId id : {1U, 2U}) push_value(id);
   const auto node = start();
   run_for(20 * kSecond);
