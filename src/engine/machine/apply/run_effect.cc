@@ -115,15 +115,15 @@ Status run(const EffectContext& context, const Append& effect) {
   partition->last_created_at = effect.created_at;
   partition->retained_bytes += effect.payload_bytes;
   if (!partition->oldest_live_at) partition->oldest_live_at = effect.created_at;
-  context.view.add_append(
-      effect.pid, {base, partition->last_offset, effect.created_at, effect.payload_bytes, effect.hashes});
-  context.view.put_partition(effect.pid, *partition);
 
-  QueueCounters counters = context.view.counters(partition->queue);
-  counters.pushed += effect.count;
-  counters.retained_bytes += effect.payload_bytes;
-  counters.last_push_us = std::max(counters.last_push_us, effect.created_at);
-  context.view.put_counters(partition->queue, counters);
+  const store::AppendView append{.base = base,
+                                 .end = partition->last_offset,
+                                 .created_at = effect.created_at,
+                                 .retained_bytes = effect.payload_bytes,
+                                 .hashes = effect.hashes};
+  context.view.add_append(effect.pid, append);
+  context.view.put_partition(effect.pid, *partition);
+  context.view.count_append(partition->queue, append);
   return {};
 }
 

@@ -3,6 +3,7 @@
 // Times are microseconds since the epoch. Offsets are per partition and start at 0; -1 precedes the first.
 #pragma once
 
+#include <algorithm>
 #include <cstring>
 #include <limits>
 #include <map>
@@ -128,6 +129,12 @@ struct AppendView {
     return AppendIds{hashes}.hash_at(static_cast<std::size_t>(offset - base));
   }
 };
+
+inline void add_to_counters(QueueCounters& counters, const AppendView& append) {
+  counters.pushed += append.end - append.base + 1;
+  counters.retained_bytes += append.retained_bytes.value_or(0);
+  counters.last_push_us = std::max(counters.last_push_us, append.created_at);
+}
 BOOST_DESCRIBE_STRUCT(AppendView, (), (base, end, created_at, retained_bytes, hashes))
 
 // These return the memory that a row, including its indexes, counts for in its tenant's quota.

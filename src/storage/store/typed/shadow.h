@@ -89,6 +89,14 @@ class Shadow {
     return at->second.row;
   }
 
+  // Returns the row for `key` if the latest write() since savepoint() was for it, and by the same log entry.
+  // It may be changed in place, because rollback() already has what that write replaced.
+  Row* last_written(const Key& key, std::uint64_t epoch) {
+    if (undo_.empty() || undo_.back().first != key) return nullptr;
+    Planned<Row>& planned = rows_.map.find(key)->second;
+    return planned.epoch == epoch ? &planned.row : nullptr;
+  }
+
   void savepoint() {
     undo_.clear();
     replaced_.clear();

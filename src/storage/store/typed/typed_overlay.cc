@@ -406,6 +406,13 @@ void TypedOverlay::put_counters(QueueId id, const QueueCounters& row) {
   rows_->counters.write(id.value, epoch_) = row;
 }
 
+// A push may have thousands of appends to one queue. Only the first of them copies the counters.
+void TypedOverlay::count_append(QueueId id, const AppendView& append) {
+  if (QueueCounters* row = rows_->counters.last_written(id.value, epoch_))
+    return add_to_counters(*row, append);
+  TypedView::count_append(id, append);
+}
+
 void TypedOverlay::put_group(Group row) {
   const GroupId id = row.id;
   const Group* before = group(id);

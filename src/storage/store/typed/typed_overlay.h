@@ -34,6 +34,7 @@ class TypedOverlay : public View {
   std::uint64_t next_id() const final;
   void put_queue(Queue queue) final;
   void put_counters(QueueId id, const QueueCounters& counters) final;
+  void count_append(QueueId id, const AppendView& append) final;
   void put_group(Group group) final;
   void erase_queue(QueueId id) final;
   void erase_group(GroupId id) final;

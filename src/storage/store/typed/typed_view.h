@@ -87,6 +87,12 @@ class TypedView {
   virtual void put_queue(Queue queue) = 0;
   virtual void put_counters(QueueId id, const QueueCounters& counters) = 0;
   virtual void put_group(Group group) = 0;
+  // Adds an append to its queue's counters. This is on the path of every push, so a view may do it in place.
+  virtual void count_append(QueueId id, const AppendView& append) {
+    QueueCounters row = counters(id);
+    add_to_counters(row, append);
+    put_counters(id, row);
+  }
   // To be erased, a queue must have no partition or registered group left, and a group no cursor.
   virtual void erase_queue(QueueId id) = 0;
   virtual void erase_group(GroupId id) = 0;
