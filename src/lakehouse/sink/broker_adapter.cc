@@ -185,7 +185,10 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
                     done = std::move(done)]() mutable { done(fetch_now(broker, tenant, queue, requests)); });
   }
 
+  // A page reads the disk only to locate positions. Any other is served at once: every queue asks for one
+  // several times a second, and waking two threads would cost far more than the page.
   void changed(std::string queue, ChangedRequest request, CallDone<ChangedPage> done) override {
+    if (!request.locate_us) return done(changed_now(broker_, tenant_, queue, request));
     fetch_threads_([&broker = broker_, tenant = tenant_, queue = std::move(queue),
                     request = std::move(request),
                     done = std::move(done)]() mutable { done(changed_now(broker, tenant, queue, request)); });

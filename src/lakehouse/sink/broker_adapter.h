@@ -10,7 +10,7 @@
 
 namespace queen::sink {
 
-// Runs a sink's discovery or read of the log on a thread that may block on disk I/O. Those threads stop
+// Runs a sink's read of the log on a thread that may block on disk I/O. Those threads stop
 // before the broker does. Thread-safe.
 using FetchThreads = std::function<void(UniqueFunction<void()>)>;
 

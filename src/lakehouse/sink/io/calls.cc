@@ -13,6 +13,14 @@ namespace {
 constexpr std::int64_t kReadTimeoutUs = 30'000'000;
 constexpr std::int64_t kKvTimeoutUs = 10'000'000;
 
+// Returns when a call that starts now times out, up to a tenth late. A timer cannot be cancelled, so each
+// call would wake the executor once more, long after its response. Rounding lets many calls share that
+// wake-up.
+std::int64_t deadline_us(Executor& executor, std::int64_t timeout_us) {
+  const std::int64_t slack_us = timeout_us / 10;
+  return (executor.clock().mono_us() + timeout_us + slack_us - 1) / slack_us * slack_us;
+}
+
 // Starts a call to the broker with begin(callback), and continues on `executor` with the response or a
 // timeout error, whichever arrives first.
 template <class T, class Begin>
@@ -20,7 +28,7 @@ Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_
                                        Begin begin) {
   co_return co_await completion<CallOutcome<T>>([&](auto done) {
     const auto first = std::make_shared<Completer<CallOutcome<T>>>(std::move(done));
-    executor.post_after(timeout_us, [first, timeout_us, what] {
+    executor.post_at(deadline_us(executor, timeout_us), [first, timeout_us, what] {
       if (!*first) return;
       auto text = fmt::format("{} timed out after {} s", what, timeout_us / 1'000'000);
       (*first)(tl::unexpected(make_call_error(CallClass::transport, 0, std::move(text))));

@@ -6,6 +6,7 @@
 #include <map>
 
 #include "base/invariant.h"
+#include "base/prefetch.h"
 
 namespace queen::sink::detail {
 namespace {
@@ -171,8 +172,17 @@ void PartitionTable::lose_unread() {
 // --- Reads ---
 
 std::optional<std::string> PartitionTable::advance(std::span<Append> appends) {
-  for (Append& append : appends) {
-    Partition* partition = find(append.pid);
+  // Consecutive appends are of unrelated partitions. Finding all rows first lets their cache misses overlap.
+  std::vector<Partition*> partitions;
+  partitions.reserve(appends.size());
+  for (const Append& append : appends) {
+    const Partition* partition = partitions.emplace_back(find(append.pid));
+    if (partition != nullptr) prefetch_bytes(partition, sizeof *partition);
+  }
+
+  for (std::size_t i = 0; i < appends.size(); ++i) {
+    Append& append = appends[i];
+    Partition* partition = partitions[i];
     if (partition == nullptr)
       return fmt::format("a read has returned partition id {}, which discovery has not listed",
                          append.pid.value);
