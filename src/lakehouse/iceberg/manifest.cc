@@ -60,7 +60,7 @@ std::string entry_schema(Partitioning partitioning) {
 template <class T>
 struct ByFieldId {
   static constexpr bool kAllRequired = true;
-  static constexpr std::array kFields{wire::field("key").range(0, lake::kFieldIdMax)};
+  static constexpr std::array kFields{wire::field("key").range(0, lake::kTreeFieldIdMax)};
   int key = 0;
   T value{};
   BOOST_DESCRIBE_CLASS(ByFieldId, (), (key, value), (), ())

@@ -6,13 +6,11 @@
 #include <chrono>
 #include <iterator>
 
+#include "base/strings.h"
 #include "json/writer.h"
 
 namespace queen::iceberg {
 namespace {
-
-constexpr std::string_view kFixedColumnTypes[] = {"string", "long", "string", "timestamptz", "string"};
-static_assert(std::size(kFixedColumnTypes) == std::size(lake::kFixedColumnNames));
 
 static_assert(lake::kHeadersFieldId == 73 && lake::kHeaderValueFieldId == 76);
 constexpr std::string_view kHeadersField =
@@ -24,21 +22,122 @@ constexpr std::string_view kHeadersMapping =
     R"({"field-id":73,"names":["_headers"],"fields":[{"field-id":74,"names":["element"],"fields":[)"
     R"({"field-id":75,"names":["name"]},{"field-id":76,"names":["value"]}]}]})";
 
-// Calls `visit(id, name, type)` for each column of the schema but the last of the message columns,
-// `_headers`.
-template <class Visit>
-void each_column(const Fields& fields, std::size_t schema_id, const Visit& visit) {
-  int id = 0;
-  for (std::size_t i = 0; i < std::size(kFixedColumnTypes); ++i)
-    visit(++id, lake::kFixedColumnNames[i], kFixedColumnTypes[i]);
-  for (std::size_t i = 0; i < schema_id % kMessageSchemaId; ++i) {
-    const bool instant = fields[i].type == lake::ColumnType::timestamp;
-    visit(fields.field_id(i), fields[i].name, instant ? "timestamptz" : lake::type_name(fields[i]));
+// Returns the columns of the schema, with their ids, except the last of the message columns, `_headers`.
+std::vector<lake::Column> columns_of_schema(const Fields& fields, std::size_t schema_id) {
+  using enum lake::ColumnType;
+  std::vector<lake::Column> columns;
+  const auto add = [&columns](int id, std::string_view name, lake::ColumnType type) {
+    columns.push_back({.name = std::string(name), .pointer = "", .type = type, .id = id});
+  };
+  for (const lake::ColumnType type : {string, int64, string, timestamp, string})
+    add(static_cast<int>(columns.size()) + 1, lake::kFixedColumnNames[columns.size()], type);
+
+  const std::size_t typed = fields.is_tree() ? fields.size() : schema_id % kMessageSchemaId;
+  for (std::size_t i = 0; i < typed; ++i) columns.emplace_back(fields[i]).id = fields.field_id(i);
+  if (fields.is_tree()) columns.push_back(lake::misfits_column());
+
+  if (schema_id % kRevisionSchemaId < kMessageSchemaId) return columns;
+  add(lake::kKeyFieldId, "_key", binary);
+  add(lake::kValueFieldId, "_value", binary);
+  add(lake::kTimestampFieldId, "_timestamp", timestamp);
+  return columns;
+}
+
+void write_type(JsonWriter& json, const lake::Column& column);
+
+void write_fields(JsonWriter& json, std::span<const lake::Column> fields) {
+  for (const lake::Column& field : fields) {
+    json.open('{').name("id").number(field.id).name("name").text(field.name);
+    write_type(json.name("required").boolean(field.id < lake::kPayloadFieldId).name("type"), field);
+    json.close('}');
   }
-  if (schema_id % kRevisionSchemaId < kMessageSchemaId) return;
-  visit(lake::kKeyFieldId, "_key", "binary");
-  visit(lake::kValueFieldId, "_value", "binary");
-  visit(lake::kTimestampFieldId, "_timestamp", "timestamptz");
+}
+
+void write_type(JsonWriter& json, const lake::Column& column) {
+  using lake::ColumnType;
+  if (column.is_leaf()) {
+    json.text(column.type == ColumnType::timestamp       ? "timestamptz"
+              : column.type == ColumnType::timestamp_ntz ? "timestamp"
+                                                         : lake::type_name(column));
+    return;
+  }
+
+  json.open('{').name("type").text(lake::type_name(column));
+  if (column.type == ColumnType::structure) {
+    write_fields(json.name("fields").open('['), column.fields);
+    json.close(']');
+  } else {
+    // The parts of a list and a map are named as Iceberg names their members.
+    for (const lake::Column& part : column.fields) {
+      json.name(part.name + "-id").number(part.id);
+      if (part.name != "key") json.name(part.name + "-required").boolean(false);
+      write_type(json.name(part.name), part);
+    }
+  }
+  json.close('}');
+}
+
+void write_mapping(JsonWriter& json, std::span<const lake::Column> fields) {
+  for (const lake::Column& field : fields) {
+    json.open('{').name("field-id").number(field.id).name("names").open('[').text(field.name).close(']');
+    if (!field.is_leaf()) {
+      write_mapping(json.name("fields").open('['), field.fields);
+      json.close(']');
+    }
+    json.close('}');
+  }
+}
+
+// Keeps only what a table knows about a column.
+lake::Column field_of(const lake::Column& column) {
+  lake::Column field{.name = column.name,
+                     .pointer = "",
+                     .type = column.type == lake::ColumnType::json ? lake::ColumnType::string : column.type,
+                     .precision = column.precision,
+                     .scale = column.scale,
+                     .id = column.id};
+  std::ranges::transform(column.fields, std::back_inserter(field.fields), field_of);
+  return field;
+}
+
+bool parse_type_at(const JsonValue& type, lake::Column& column, int depth);
+
+// Adds a field to `column`, from the members of `holder` that have its id and its type.
+bool parse_part(const JsonFields& holder, std::string name, const std::string& id_member,
+                const std::string& type_member, lake::Column& column, int depth) {
+  const JsonValue *id = holder.find(id_member), *type = holder.find(type_member);
+  const auto number = id != nullptr ? to_number<int>(id->text) : std::nullopt;
+  if (!number || type == nullptr || name.empty()) return false;
+  column.fields.push_back({.name = std::move(name), .pointer = "", .id = *number});
+  return parse_type_at(*type, column.fields.back(), depth + 1);
+}
+
+bool parse_type_at(const JsonValue& type, lake::Column& column, int depth) {
+  if (const auto name = string_of(type)) {
+    const std::string own = name == "timestamptz" ? "timestamp"
+                            : name == "timestamp" ? "timestamp_ntz"
+                                                  : *name;
+    return lake::parse_type(own, column) && column.is_leaf() && column.type != lake::ColumnType::json;
+  }
+
+  const auto members = depth < lake::kNestingDepthMax ? JsonFields::of(type) : std::nullopt;
+  const auto member = [](const JsonFields& of, std::string_view name) {
+    return of.find(name) != nullptr ? *of.find(name) : JsonValue();
+  };
+  if (!members || !lake::parse_type(string_of(member(*members, "type")).value_or(""), column)) return false;
+  const auto parse_named = [&](const std::string& name) {
+    return parse_part(*members, name, name + "-id", name, column, depth);
+  };
+  if (column.type == lake::ColumnType::list) return parse_named("element");
+  if (column.type == lake::ColumnType::map) return parse_named("key") && parse_named("value");
+
+  const auto parse_field = [&](const JsonValue& value) {
+    const auto field = JsonFields::of(value);
+    return field &&
+           parse_part(*field, string_of(member(*field, "name")).value_or(""), "id", "type", column, depth);
+  };
+  const auto fields = elements_of(member(*members, "fields"));
+  return column.type == lake::ColumnType::structure && fields && std::ranges::all_of(*fields, parse_field);
 }
 
 std::string_view transform_name(Partitioning partitioning) {
@@ -48,27 +147,27 @@ std::string_view transform_name(Partitioning partitioning) {
 }  // namespace
 
 Fields fields_of(const lake::Columns& columns) {
-  Fields fields = columns;
-  for (lake::Column& field : fields) {
-    field.pointer.clear();
-    field.unit = lake::EpochUnit::none;
-  }
+  Fields fields;
+  fields.revision = columns.revision;
+  fields.last_id = columns.last_id;
+  std::ranges::transform(columns, std::back_inserter(fields), field_of);
   return fields;
 }
 
-bool parse_field_type(std::string_view type, lake::Column& column) {
-  return lake::parse_type(type == "timestamptz" ? "timestamp" : type, column);
+bool parse_field_type(const JsonValue& type, lake::Column& column) {
+  return parse_type_at(type, column, 1);
+}
+
+std::size_t schema_id_of(const Fields& fields, bool message_columns) {
+  return static_cast<std::size_t>(fields.revision) * kRevisionSchemaId +
+         (message_columns ? kMessageSchemaId : 0) + (fields.is_tree() ? 0 : fields.size());
 }
 
 std::string encode_schema(const Fields& fields, std::size_t schema_id) {
   std::string out;
   JsonWriter json(out);
   json.open('{').name("type").text("struct").name("schema-id").number(schema_id);
-  json.name("fields").open('[');
-  each_column(fields, schema_id, [&](int id, std::string_view name, std::string_view type) {
-    json.open('{').name("id").number(id).name("name").text(name);
-    json.name("required").boolean(id < lake::kPayloadFieldId).name("type").text(type).close('}');
-  });
+  write_fields(json.name("fields").open('['), columns_of_schema(fields, schema_id));
   if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersField);
   json.close(']').close('}');
   return out;
@@ -77,10 +176,7 @@ std::string encode_schema(const Fields& fields, std::size_t schema_id) {
 std::string encode_name_mapping(const Fields& fields, std::size_t schema_id) {
   std::string out;
   JsonWriter json(out);
-  json.open('[');
-  each_column(fields, schema_id, [&](int id, std::string_view name, std::string_view) {
-    json.open('{').name("field-id").number(id).name("names").open('[').text(name).close(']').close('}');
-  });
+  write_mapping(json.open('['), columns_of_schema(fields, schema_id));
   if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersMapping);
   json.close(']');
   return out;

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "json/reader.h"
 #include "lake/columns.h"
 
 namespace queen::iceberg {
@@ -17,12 +18,15 @@ namespace queen::iceberg {
 using Fields = lake::Columns;
 
 Fields fields_of(const lake::Columns& columns);
-// Parses the type of a field into `column`. Returns false if no typed column can have it.
-bool parse_field_type(std::string_view type, lake::Column& column);
+// Parses the type of a field, and those nested in it, into `column`. Returns false if no typed column can
+// have it.
+bool parse_field_type(const JsonValue& type, lake::Column& column);
 // The schema with id N has the first N typed columns. That with id kMessageSchemaId + N also has the message
-// columns. Each revision of the typed columns adds kRevisionSchemaId.
+// columns. Each revision of the typed columns adds kRevisionSchemaId. The schemas of a tree have N = 0, and
+// all its columns.
 inline constexpr std::size_t kMessageSchemaId = 100, kRevisionSchemaId = 1000;
 static_assert(kMessageSchemaId > lake::kColumnsMax);
+std::size_t schema_id_of(const Fields& fields, bool message_columns);
 // `fields` must be of the schema's revision, and include those of the schema.
 std::string encode_schema(const Fields& fields, std::size_t schema_id);
 // The name mapping, by which readers find the columns of data files without field ids.

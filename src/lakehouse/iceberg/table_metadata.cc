@@ -57,15 +57,20 @@ void write_snapshots(JsonWriter& json, const std::vector<Snapshot>& snapshots) {
   json.close(']');
 }
 
-// Writes the schemas that a snapshot still refers to, and the current one last.
-void write_schemas(JsonWriter& json, const TableMetadata& metadata) {
+// Returns the schemas that a snapshot still refers to, and the current one last.
+std::set<std::size_t> kept_schema_ids(const TableMetadata& metadata) {
   std::set<std::size_t> ids{metadata.schema_id()};
   for (const Snapshot& snapshot : metadata.snapshots) ids.insert(snapshot.schema_id);
+  return ids;
+}
+
+void write_schemas(JsonWriter& json, const TableMetadata& metadata) {
   json.name("last-column-id")
       .number(std::max(metadata.fields.last_field_id(),
                        metadata.message_columns ? lake::kHeaderValueFieldId : 0));
   json.name("current-schema-id").number(metadata.schema_id()).name("schemas").open('[');
-  for (const std::size_t id : ids) json.raw(encode_schema(*metadata.fields_for(id), id));
+  for (const std::size_t id : kept_schema_ids(metadata))
+    json.raw(encode_schema(*metadata.fields_for(id), id));
   json.close(']');
 }
 
@@ -88,7 +93,7 @@ struct StoredField {
   static constexpr bool kAllRequired = true;
   int id = 0;
   std::string name;
-  JsonValue type;  // a string, except for `_headers`
+  JsonValue type;
 };
 BOOST_DESCRIBE_STRUCT(StoredField, (), (id, name, type))
 
@@ -129,8 +134,10 @@ struct StoredMetadata {
                                       wire::field("default_spec_id").named("default-spec-id"),
                                       wire::field("current_snapshot_id").named("current-snapshot-id"),
                                       wire::field("table_uuid").named("table-uuid"),
+                                      wire::field("last_column_id").named("last-column-id"),
                                       wire::field("partition_specs").named("partition-specs")};
   std::uint64_t format_version = 0, current_schema_id = 0, default_spec_id = 0, current_snapshot_id = 0;
+  std::optional<int> last_column_id;
   std::string table_uuid, location;
   std::vector<StoredSchema> schemas;
   std::vector<StoredSpec> partition_specs;
@@ -138,8 +145,8 @@ struct StoredMetadata {
   std::vector<StoredSnapshot> snapshots;
 };
 BOOST_DESCRIBE_STRUCT(StoredMetadata, (),
-                      (format_version, current_schema_id, default_spec_id, current_snapshot_id, table_uuid,
-                       location, schemas, partition_specs, properties, snapshots))
+                      (format_version, current_schema_id, default_spec_id, current_snapshot_id,
+                       last_column_id, table_uuid, location, schemas, partition_specs, properties, snapshots))
 
 Error corrupt_metadata(const std::string& why) {
   return {Errc::corrupt, "the table metadata " + why};
@@ -157,16 +164,16 @@ Status read_digits(Properties& properties, const std::string& name, std::uint64_
 Status read_schemas(const StoredMetadata& in, TableMetadata& out) {
   for (const StoredSchema& schema : in.schemas) {
     const std::size_t revision = schema.schema_id / kRevisionSchemaId;
-    if (revision > std::size_t{lake::kRevisionsMax}) return corrupt_metadata("has an unknown schema-id");
+    if (revision > std::size_t{lake::kTreeRevisionMax}) return corrupt_metadata("has an unknown schema-id");
     Fields& fields =
         revision == in.current_schema_id / kRevisionSchemaId ? out.fields : out.earlier_fields[revision];
     fields.clear();
     fields.revision = static_cast<int>(revision);
+    if (fields.is_tree()) fields.last_id = in.last_column_id.value_or(0);
     for (const auto& [id, name, type] : schema.fields) {
       if (!lake::is_typed_field_id(id)) continue;
       fields.push_back({.name = name, .pointer = "", .id = revision == 0 ? 0 : id});
-      if (!parse_field_type(string_of(type).value_or(""), fields.back()))
-        return corrupt_metadata("has a field of an unknown type");
+      if (!parse_field_type(type, fields.back())) return corrupt_metadata("has a field of an unknown type");
     }
   }
   return {};
@@ -208,6 +215,12 @@ const Fields* TableMetadata::fields_for(std::size_t schema) const {
   return found != earlier_fields.end() ? &found->second : nullptr;
 }
 
+std::size_t TableMetadata::schema_bytes() const {
+  std::size_t bytes = 0;
+  for (const std::size_t id : kept_schema_ids(*this)) bytes += encode_schema(*fields_for(id), id).size();
+  return bytes;
+}
+
 std::string encode(const TableMetadata& metadata) {
   std::string out;
   JsonWriter json(out);
@@ -237,7 +250,8 @@ Result<TableMetadata> parse_table_metadata(BytesView content, std::uint64_t byte
   TableMetadata out{in->table_uuid, in->location, {}, *partitioning, {}, {}};
   if (auto read = read_schemas(*in, out); !read) return read.error();
   out.message_columns = in->current_schema_id % kRevisionSchemaId >= kMessageSchemaId;
-  if (out.schema_id() != in->current_schema_id || out.fields.size() > lake::kColumnsMax)
+  const std::size_t fields_max = out.fields.is_tree() ? lake::kSchemaElementsMax : lake::kColumnsMax;
+  if (out.schema_id() != in->current_schema_id || out.fields.size() > fields_max)
     return corrupt_metadata("has an invalid current schema");
   for (const auto& [spec_id] : in->partition_specs) {
     const auto spec = partitioning_of(spec_id);

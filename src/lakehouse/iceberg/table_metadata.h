@@ -53,10 +53,9 @@ struct TableMetadata {
 
   // The longest list of typed columns in the revision of a schema; null if that revision is unknown.
   const Fields* fields_for(std::size_t schema) const;
-  std::size_t schema_id() const {
-    return static_cast<std::size_t>(fields.revision) * kRevisionSchemaId + fields.size() +
-           (message_columns ? kMessageSchemaId : 0);
-  }
+  std::size_t schema_id() const { return schema_id_of(fields, message_columns); }
+  // The size of the schemas that the snapshots refer to, as every commit writes them.
+  std::size_t schema_bytes() const;
   bool operator==(const TableMetadata&) const = default;
 };
 

@@ -1,13 +1,22 @@
 queen_add_module(lake
   columns.cc
+  columns_json.cc
+  connect_envelope.cc
+  declarations.cc
   kind.cc
+  logical_values.cc
   record_reader.cc
+  writer_schema.cc
   detail/record_rules.cc
   detail/zstd_parameters.cc
   jsonl/reader.cc
   jsonl/writer.cc
+  typed/conversion.cc
   typed/decimal.cc
   typed/extractor.cc
+  typed/ignored_paths.cc
+  typed/pointer_set.cc
+  typed/tree_edits.cc
   parquet/bounds.cc
   parquet/footer.cc
   parquet/footer_size.cc
@@ -17,12 +26,12 @@ queen_add_module(lake
   parquet/statistics.cc
   parquet/writer.cc)
 target_link_libraries(queen_lake
-  PUBLIC queen_base
-  PRIVATE queen_compression queen_json queen_wire Parquet::parquet_shared simdjson::simdjson ZLIB::ZLIB zstd::libzstd)
+  PUBLIC queen_base queen_json
+  PRIVATE queen_compression queen_wire Parquet::parquet_shared ZLIB::ZLIB zstd::libzstd)
 # For writer_string(). Snappy's output depends on the processor, and Protobuf decodes values for the writers.
 target_compile_definitions(queen_lake PRIVATE
   "QUEEN_BUILT_WITH=\"${CMAKE_SYSTEM_PROCESSOR}, parquet ${Parquet_VERSION}, protobuf ${Protobuf_VERSION}, \
-simdjson ${simdjson_VERSION}, snappy ${Snappy_VERSION}\"")
+snappy ${Snappy_VERSION}\"")
 # GCC would copy pairs of words that were just stored with one vector load, which stalls the processor.
 target_compile_options(queen_lake PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 

@@ -10,53 +10,41 @@
 #include "base/strings.h"
 #include "base/text.h"
 #include "json/pointer.h"
-#include "json/reader.h"
-#include "json/writer.h"
 
 namespace queen::lake {
 namespace {
 
-// In the order of ColumnType.
-constexpr std::string_view kTypeNames[] = {"boolean", "long", "double", "string", "timestamp", "decimal"};
-// In the order of EpochUnit.
-constexpr std::string_view kUnitNames[] = {"", "d", "s", "ms", "us", "ns"};
 // Readers turn the keys in object paths into columns. The last two are Iceberg partition fields.
 constexpr std::string_view kReservedNames[] = {"tenant", "queue", "dt", "hour", "ts_hour", "ts_day"};
-
-Error invalid_column(std::size_t index, std::string_view why) {
-  return {Errc::invalid, fmt::format("columns[{}]: {}", index, why)};
-}
-
-Error too_many_columns() {
-  return {Errc::invalid, fmt::format("columns: at most {} columns are allowed", kColumnsMax)};
-}
 
 bool is_identifier(std::string_view name) {
   return !name.empty() && name.size() <= kColumnNameBytesMax && is_letter(name.front()) &&
          is_alphanumeric_or(name, "_");
 }
 
-bool is_reserved(std::string_view lower_name) {
-  return std::ranges::count(kFixedColumnNames, lower_name) + std::ranges::count(kReservedNames, lower_name) >
-         0;
-}
-
-// Returns what is wrong with `column`.
-std::optional<std::string> problem_of(const Column& column) {
+// Returns what is wrong with the name and the pointer of `column`.
+std::optional<std::string> problem_of_source(const Column& column) {
   if (!is_identifier(column.name))
     return fmt::format("name must be 1 to {} ASCII letters, digits or underscores and start with a letter",
                        kColumnNameBytesMax);
-  if (is_reserved(lower_ascii(column.name)))
-    return fmt::format("name {} is reserved; choose another", column.name);
   if (column.pointer.size() > kPointerBytesMax)
     return fmt::format("pointer has {} bytes; the limit is {}", column.pointer.size(), kPointerBytesMax);
+
+  if (column.inferred && column.pointer == kKeyPointer) return std::nullopt;
   const auto tokens = parse_json_pointer(column.pointer);
   if (!tokens) return "pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /";
   if (tokens->size() > kPointerDepthMax)
     return fmt::format("pointer has {} levels; the limit is {}", tokens->size(), kPointerDepthMax);
-  if (column.unit != EpochUnit::none && column.type != ColumnType::timestamp)
-    return "only a timestamp has a unit";
-  if (column.type != ColumnType::decimal) {
+  return std::nullopt;
+}
+
+std::optional<std::string> problem_of_type(const Column& column) {
+  using enum ColumnType;
+  const bool is_time = column.type == timestamp || column.type == timestamp_ntz || column.type == date;
+  if (column.unit != EpochUnit::none && !is_time) return "only a timestamp has a unit";
+  if (column.type == date && column.unit > EpochUnit::d) return "the unit of a date must be d";
+
+  if (column.type != decimal) {
     if (column.precision != 0 || column.scale != 0) return "only a decimal has a precision and a scale";
   } else if (column.precision < 1 || column.precision > kDecimalDigitsMax || column.scale < 0 ||
              column.scale > column.precision) {
@@ -65,62 +53,208 @@ std::optional<std::string> problem_of(const Column& column) {
   return std::nullopt;
 }
 
+std::optional<std::string> problem_of_fields(const Column& column) {
+  const auto is_part = [&](std::size_t index, std::string_view name) {
+    return column.fields[index].name == name && column.fields[index].pointer.empty();
+  };
+  const std::size_t count = column.fields.size();
+
+  if (column.is_leaf() && count > 0) return "only a struct, a list or a map has fields";
+  if (column.type == ColumnType::structure && count == 0) return "a struct needs a field";
+  if (column.type == ColumnType::list && !(count == 1 && is_part(0, "element")))
+    return "a list has one field, named element, with an empty pointer";
+  if (column.type != ColumnType::map) return std::nullopt;
+  if (count == 2 && is_part(0, "key") && column.fields[0].type == ColumnType::string && is_part(1, "value"))
+    return std::nullopt;
+  return "a map has the fields key, a string, and value, with empty pointers";
+}
+
+// The rules on which the functions that change automatic columns rely. `parent` is null at the top.
+std::optional<std::string> problem_of_automatic(const Column& column, const Column* parent) {
+  const bool is_map_key = parent != nullptr && parent->type == ColumnType::map && column.name == "key";
+  if (parent != nullptr && !is_map_key && parent->inferred.has_value() != column.inferred.has_value())
+    return "is automatic only if the column around it is";
+  if (!column.inferred) return std::nullopt;
+
+  const auto is_one_key = [](std::string_view pointer) {
+    const auto tokens = parse_json_pointer(pointer);
+    return tokens && tokens->size() == 1 && pointer.size() <= kPointerBytesMax;
+  };
+  const std::vector<std::string>& aliases = column.inferred->aliases;
+  if (aliases.size() > kAliasesMax || !std::ranges::all_of(aliases, is_one_key)) return "has invalid aliases";
+
+  const bool is_field = parent == nullptr || parent->type == ColumnType::structure;
+  const bool is_message_key = parent == nullptr && column.pointer == kKeyPointer;
+  if (is_field && !is_message_key && !is_one_key(column.pointer)) return "pointer must be one key";
+  return std::nullopt;
+}
+
 // Stored lists can have decimals of several sizes with one pointer.
 int size_class(const Column& column) {
   return (column.precision > 9 ? 1 : 0) + (column.precision > 18 ? 1 : 0);
 }
 
-// Consumes `prefix` and a number, which spaces may precede.
-bool take_parameter(std::string_view& text, std::string_view prefix, int& out) {
-  if (!text.starts_with(prefix)) return false;
-  text.remove_prefix(std::min(text.find_first_not_of(' ', prefix.size()), text.size()));
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), out);
-  text.remove_prefix(static_cast<std::size_t>(end - text.data()));
-  return error == std::errc{};
+// Checks a list of columns. Its methods return what is wrong, beginning with the place, such as
+// `[2].fields[0]`.
+class ColumnsValidator {
+ public:
+  explicit ColumnsValidator(const Columns& all) : all_(all) {}
+
+  // `parent` is null at the top.
+  std::optional<std::string> check_siblings(std::span<const Column> siblings, const Column* parent,
+                                            int depth) {
+    std::set<std::string> names;
+    std::set<std::tuple<std::string_view, ColumnType, int, bool>> sources;
+    for (std::size_t i = 0; i < siblings.size(); ++i) {
+      const Column& column = siblings[i];
+      const auto here = [i](std::string_view why) { return fmt::format("[{}]: {}", i, why); };
+      if (const auto problem = problem_of(column, siblings, depth)) return here(*problem);
+      if (const auto problem = problem_of_automatic(column, parent)) return here(*problem);
+      if (!names.insert(lower_ascii(column.name)).second)
+        return here(fmt::format("name {} is used twice; case is ignored", column.name));
+
+      // Copies of one value would multiply the size of an object. An automatic column may have one declared
+      // copy, because its type can change into that of the copy.
+      const bool may_repeat = column.replaces != 0 || (parent != nullptr && parent->type == ColumnType::map);
+      const bool is_automatic = column.inferred.has_value();
+      if (!may_repeat &&
+          !sources.emplace(column.pointer, column.type, size_class(column), is_automatic).second)
+        return here("an earlier column has the same pointer and the same kind of type; use that one");
+
+      if (const auto problem = check_siblings(column.fields, &column, depth + 1))
+        return fmt::format("[{}].fields{}", i, *problem);
+    }
+    return std::nullopt;
+  }
+
+ private:
+  std::optional<std::string> problem_of(const Column& column, std::span<const Column> siblings, int depth) {
+    if (auto problem = problem_of_source(column)) return problem;
+    if (depth == 1 && is_reserved_name(column.name))
+      return fmt::format("name {} is reserved; choose another", column.name);
+    if (!all_.is_tree() && column.type > ColumnType::decimal)
+      return fmt::format("only a tree has the type {}", type_name(column));
+    if (auto problem = problem_of_type(column)) return problem;
+    if (auto problem = problem_of_fields(column)) return problem;
+    if (!column.is_leaf() && depth >= kNestingDepthMax)
+      return fmt::format("is nested deeper than {} levels", kNestingDepthMax);
+
+    if (!has_valid_id(column)) return "id is invalid; leave it to the broker";
+    const auto is_replaced = [&](const Column& sibling) {
+      return sibling.id == column.replaces && sibling.id < column.id && sibling.pointer == column.pointer;
+    };
+    if (column.replaces != 0 && std::ranges::none_of(siblings, is_replaced))
+      return "replaces must be the id of an older sibling with the same pointer";
+    return std::nullopt;
+  }
+
+  bool has_valid_id(const Column& column) {
+    if (all_.revision == 0) return column.id == 0;
+    return is_typed_field_id(column.id) && column.id <= all_.last_field_id() && ids_.insert(column.id).second;
+  }
+
+  const Columns& all_;
+  std::set<int> ids_;
+};
+
+std::size_t leaves_without_successors(std::span<const Column> columns) {
+  std::size_t leaves = 0;
+  for (const Column& column : columns)
+    if (column.replaces == 0) leaves += column.is_leaf() ? 1 : leaves_without_successors(column.fields);
+  return leaves;
 }
 
-// Returns 0 if the field is absent, and -1 if it is not an integer.
-int integer_field(const JsonFields& fields, std::string_view name) {
-  const JsonValue* field = fields.find(name);
-  return field != nullptr ? to_number<int>(field->text).value_or(-1) : 0;
-}
-
-Result<Column> parse_column(const JsonValue& value, std::size_t index) {
-  const auto fields = JsonFields::of(value);
-  const auto is_known = [](std::string_view name) {
-    return name == "name" || name == "pointer" || name == "type" || name == "unit" || name == "id";
+Status check_overrides(const Overrides& overrides) {
+  const auto is_path = [](std::string_view path) {
+    if (path == kKeyPointer) return true;
+    if (path.starts_with(kKeyPointer)) path.remove_prefix(kKeyPointer.size());
+    return !path.empty() && parse_json_pointer(path).has_value();
   };
-  if (!fields || !std::ranges::all_of(fields->names(), is_known))
-    return invalid_column(index, "must be an object with only the fields name, pointer, type and unit");
-  Column column;
-  std::string type;
-  for (const auto& [name, out] :
-       {std::pair{"name", &column.name}, {"pointer", &column.pointer}, {"type", &type}}) {
-    const JsonValue* field = fields->find(name);
-    auto text = field != nullptr ? string_of(*field) : std::nullopt;
-    if (!text) return invalid_column(index, fmt::format("{} is required and must be a string", name));
-    *out = *std::move(text);
+  const auto invalid = [](std::string_view list, std::size_t index, std::string_view why) {
+    return Error{Errc::invalid, fmt::format("{}[{}]: {}", list, index, why)};
+  };
+  constexpr std::string_view kNotAPath = "must be a JSON pointer such as /address/zip or /items/*/price";
+
+  for (std::size_t i = 0; i < overrides.ignored.size(); ++i)
+    if (!is_path(overrides.ignored[i])) return invalid("ignored", i, kNotAPath);
+
+  std::set<std::string_view> paths;
+  for (std::size_t i = 0; i < overrides.types.size(); ++i) {
+    const Column& type = overrides.types[i];
+    if (!is_path(type.pointer)) return invalid("types", i, fmt::format("pointer {}", kNotAPath));
+    if (!paths.insert(type.pointer).second)
+      return invalid("types", i, "an earlier entry has the same pointer");
+    if (!type.is_leaf())
+      return invalid("types", i, "type cannot be struct, list or map; json holds any value");
+    if (const auto problem = problem_of_type(type)) return invalid("types", i, *problem);
   }
-  if (!parse_type(type, column))
-    return invalid_column(index, "type must be boolean, long, double, string, timestamp or decimal(P,S)");
-  if (const JsonValue* unit = fields->find("unit"); unit != nullptr && !unit->is_null()) {
-    const auto name =
-        std::find(std::next(std::begin(kUnitNames)), std::end(kUnitNames), string_of(*unit).value_or(""));
-    if (name == std::end(kUnitNames)) return invalid_column(index, "unit must be d, s, ms, us or ns");
-    column.unit = static_cast<EpochUnit>(name - std::begin(kUnitNames));
-  }
-  column.id = integer_field(*fields, "id");
-  return column;
+  return {};
 }
 
-bool has_valid_id(const Columns& columns, std::size_t index) {
-  const int id = columns[index].id;
-  if (columns.revision == 0) return id == 0;
-  return is_typed_field_id(id) && id <= columns.last_field_id() && columns.index_of(id) == index;
+Status check_tree_size(const Columns& tree) {
+  const auto above = [](std::string_view what, std::size_t limit) {
+    return Error{Errc::invalid, fmt::format("columns: at most {} {} are allowed", limit, what)};
+  };
+  std::size_t elements = 0, successors = 0;
+  int newest = 0;
+  each_column(tree, [&](const Column& column) {
+    newest = std::max(newest, column.since);
+    elements += column.type == ColumnType::list || column.type == ColumnType::map ? 2 : 1;
+    successors += column.replaces != 0 ? 1 : 0;
+  });
+
+  if (tree.last_id < kFieldIdMax || tree.last_id > kTreeFieldIdMax)
+    return Error{Errc::invalid, fmt::format("lastId must be from {} to {}", kFieldIdMax, kTreeFieldIdMax)};
+  // A later revision would keep every object out of date, however often it is rewritten.
+  if (std::max(newest, tree.fill_before) > tree.revision)
+    return Error{Errc::invalid, "since and fillBefore must not be above the revision"};
+  if (leaves_without_successors(tree) > kLeavesMax) return above("leaves", kLeavesMax);
+  if (successors > kSuccessorsMax) return above("successors", kSuccessorsMax);
+  if (elements > kSchemaElementsMax) return above("schema elements", kSchemaElementsMax);
+  if (encode_columns(tree).size() > kTreeBytesMax) return above("bytes", kTreeBytesMax);
+  return check_overrides(tree.overrides);
 }
 
-bool can_promote(const Column& from, const Column& to) {
-  return from.type == to.type && from.scale == to.scale && from.precision <= to.precision;
+void add_paths(std::span<const Column> columns, const ColumnPath& parent, std::vector<ColumnPath>& out) {
+  const bool at_top = parent.column == nullptr;
+  const bool repeats = !at_top && parent.column->type != ColumnType::structure;
+  for (const Column& column : columns) {
+    const ColumnPath path{.column = &column,
+                          .pointer = parent.pointer + (repeats ? "/*" : column.pointer),
+                          .name = at_top ? column.name : parent.name + "." + column.name,
+                          .depth = at_top ? 0 : parent.depth + 1};
+    out.push_back(path);
+    add_paths(column.fields, path, out);
+  }
+}
+
+// Checks that each of `next` is one of its former siblings `current`, or has an id that is new.
+Status check_sibling_ids(std::span<const Column> current, std::span<const Column> next, int last_id,
+                         const std::string& place) {
+  for (std::size_t i = 0; i < next.size(); ++i) {
+    const std::string here = fmt::format("{}[{}]", place, i);
+    const auto before = std::ranges::find(current, next[i].id, &Column::id);
+    const bool is_new = before == current.end();
+    if (is_new && next[i].id <= last_id)
+      return Error{Errc::conflict, fmt::format("{} has the id of a dropped column", here)};
+    if (!is_new && !can_promote(*before, next[i]))
+      return Error{Errc::conflict,
+                   fmt::format("{}: {} cannot change from {} to {}, because only the precision of a "
+                               "decimal can grow; drop the column, then add it again",
+                               here, next[i].name, type_name(*before), type_name(next[i]))};
+
+    const auto former_fields = is_new ? std::span<const Column>() : std::span(before->fields);
+    if (Status nested = check_sibling_ids(former_fields, next[i].fields, last_id, here + ".fields"); !nested)
+      return nested;
+  }
+  return {};
+}
+
+// Returns the columns with the ids that revision 0 leaves out.
+std::vector<Column> with_ids(const Columns& columns) {
+  std::vector<Column> out = columns;
+  for (std::size_t i = 0; i < out.size(); ++i) out[i].id = columns.field_id(i);
+  return out;
 }
 
 // Gives each column of `wanted` without an id that of the first unclaimed column that is the `same`.
@@ -131,6 +265,42 @@ void claim_ids(const Columns& current, Columns& wanted, bool (*same)(const Colum
 }
 
 }  // namespace
+
+bool is_reserved_name(std::string_view name) {
+  const std::string lower = lower_ascii(name);
+  return std::ranges::count(kFixedColumnNames, lower) + std::ranges::count(kReservedNames, lower) > 0;
+}
+
+bool can_promote(const Column& from, const Column& to) {
+  using enum ColumnType;
+  if (from.type == to.type) return from.scale == to.scale && from.precision <= to.precision;
+  return (from.type == int32 && to.type == int64) || (from.type == float32 && to.type == float64);
+}
+
+std::vector<ColumnPath> paths_of(std::span<const Column> columns) {
+  std::vector<ColumnPath> paths;
+  add_paths(columns, ColumnPath(), paths);
+  return paths;
+}
+
+std::size_t count_leaves(std::span<const Column> columns) {
+  std::size_t leaves = 0;
+  each_column(columns, [&leaves](const Column& column) { leaves += column.is_leaf() ? 1 : 0; });
+  return leaves;
+}
+
+const Column& misfits_column() {
+  static const Column kColumn{.name = "_misfits",
+                              .pointer = "",
+                              .type = ColumnType::list,
+                              .id = kMisfitsFieldId,
+                              .fields = {{.name = "element", .pointer = "", .id = kMisfitFieldId}}};
+  return kColumn;
+}
+
+bool Columns::is_tree() const {
+  return revision > kRevisionsMax;
+}
 
 int Columns::field_id(std::size_t index) const {
   return revision == 0 ? typed_field_id(index) : (*this)[index].id;
@@ -143,41 +313,19 @@ std::optional<std::size_t> Columns::index_of(int id) const {
 }
 
 int Columns::last_field_id() const {
+  if (is_tree()) return last_id;
   return typed_field_id(revision == 0 ? size() : kColumnsMax, revision) - 1;
 }
 
-bool parse_type(std::string_view text, Column& column) {
-  const auto name = std::ranges::find(kTypeNames, text.substr(0, text.find('(')));
-  if (name == std::end(kTypeNames)) return false;
-  column.type = static_cast<ColumnType>(name - std::begin(kTypeNames));
-  if (column.type != ColumnType::decimal) return text == *name;
-  return take_parameter(text, "decimal(", column.precision) && take_parameter(text, ",", column.scale) &&
-         text == ")";
-}
-
-std::string type_name(const Column& column) {
-  if (column.type == ColumnType::decimal)
-    return fmt::format("decimal({},{})", column.precision, column.scale);
-  return std::string(kTypeNames[static_cast<std::size_t>(column.type)]);
-}
-
 Status validate_columns(const Columns& columns) {
-  if (columns.size() > kColumnsMax) return too_many_columns();
-  if (columns.revision < 0 || columns.revision > kRevisionsMax)
-    return Error{Errc::invalid, fmt::format("revision must be from 0 to {}", kRevisionsMax)};
-  std::set<std::string> names;
-  // Copies of one value would multiply the size of an object.
-  std::set<std::tuple<std::string_view, ColumnType, int>> sources;
-  for (std::size_t i = 0; i < columns.size(); ++i) {
-    if (const auto problem = problem_of(columns[i])) return invalid_column(i, *problem);
-    if (!has_valid_id(columns, i)) return invalid_column(i, "id is invalid; leave it to the broker");
-    if (!names.insert(lower_ascii(columns[i].name)).second)
-      return invalid_column(i, fmt::format("name {} is used twice; case is ignored", columns[i].name));
-    if (!sources.emplace(columns[i].pointer, columns[i].type, size_class(columns[i])).second)
-      return invalid_column(i,
-                            "an earlier column has the same pointer and the same kind of type; use that one");
-  }
-  return {};
+  if (columns.revision < 0 || columns.revision > kTreeRevisionMax)
+    return Error{Errc::invalid, fmt::format("revision must be from 0 to {}", kTreeRevisionMax)};
+  if (!columns.is_tree() && columns.size() > kColumnsMax)
+    return Error{Errc::invalid, fmt::format("columns: at most {} columns are allowed", kColumnsMax)};
+
+  if (const auto problem = ColumnsValidator(columns).check_siblings(columns, nullptr, 1))
+    return Error{Errc::invalid, "columns" + *problem};
+  return columns.is_tree() ? check_tree_size(columns) : Status();
 }
 
 Status check_evolution(const Columns& current, const Columns& next) {
@@ -188,17 +336,18 @@ Status check_evolution(const Columns& current, const Columns& next) {
     return Error{Errc::conflict,
                  fmt::format("the columns differ from those in use, but their revision is not above {}",
                              current.revision)};
-  for (std::size_t i = 0; i < next.size(); ++i) {
-    const auto before = current.index_of(next[i].id);
-    if (!before && next[i].id <= current.last_field_id())
-      return Error{Errc::conflict, fmt::format("columns[{}] has the id of a dropped column", i)};
-    if (before && !can_promote(current[*before], next[i]))
-      return Error{Errc::conflict,
-                   fmt::format("columns[{}]: {} cannot change from {} to {}, because only the precision of a "
-                               "decimal can grow; drop the column, then add it again",
-                               i, next[i].name, type_name(current[*before]), type_name(next[i]))};
-  }
-  return {};
+  if (next.last_field_id() < current.last_field_id())
+    return Error{Errc::conflict, fmt::format("lastId is below {}", current.last_field_id())};
+  return check_sibling_ids(with_ids(current), next, current.last_field_id(), "columns");
+}
+
+Columns next_tree(const Columns& columns) {
+  Columns tree = columns;
+  std::ranges::copy(with_ids(columns), tree.begin());
+  tree.revision = std::max(columns.revision, kRevisionsMax) + 1;
+  tree.last_id = std::max(columns.last_id, kFieldIdMax);
+  if (!columns.is_tree()) tree.fill_before = tree.revision;  // earlier objects lack `_misfits`
+  return tree;
 }
 
 Result<Columns> evolve_columns(const Columns& current, Columns wanted) {
@@ -223,45 +372,6 @@ Result<Columns> evolve_columns(const Columns& current, Columns wanted) {
     if (wanted[i].id == 0) wanted[i].id = typed_field_id(i, wanted.revision);
   if (auto status = check_evolution(current, wanted); !status) return std::move(status).error();
   return wanted;
-}
-
-std::string encode_columns(const Columns& columns) {
-  std::string out;
-  JsonWriter json(out);
-  json.open('[');
-  for (const Column& column : columns) {
-    json.open('{').name("name").text(column.name).name("pointer").text(column.pointer);
-    json.name("type").text(type_name(column));
-    if (column.unit != EpochUnit::none)
-      json.name("unit").text(kUnitNames[static_cast<std::size_t>(column.unit)]);
-    if (column.id != 0) json.name("id").number(column.id);
-    json.close('}');
-  }
-  json.close(']');
-  return columns.revision == 0 ? out
-                               : fmt::format(R"({{"revision":{},"columns":{}}})", columns.revision, out);
-}
-
-Result<Columns> parse_columns(std::string_view json) {
-  Columns columns;
-  if (JsonValue object; json.starts_with('{') && is_json(json) && JsonScanner(json).value(object)) {
-    const auto fields = JsonFields::of(object);
-    if (const JsonValue* list = fields ? fields->find("columns") : nullptr) {
-      columns.revision = integer_field(*fields, "revision");
-      json = list->text;
-    }
-  }
-  JsonScanner scanner(json);
-  scanner.enter_array();
-  for (JsonValue element; scanner.next_element() && scanner.value(element);) {
-    if (columns.size() == kColumnsMax) return too_many_columns();
-    auto column = parse_column(element, columns.size());
-    if (!column) return std::move(column).error();
-    columns.push_back(*std::move(column));
-  }
-  if (!scanner.done()) return Error{Errc::invalid, "columns must be a JSON array"};
-  if (auto valid = validate_columns(columns); !valid) return std::move(valid).error();
-  return columns;
 }
 
 }  // namespace queen::lake

@@ -1,14 +1,26 @@
 // Typed columns: values that a Parquet object copies out of each payload, after the five fixed columns. The
 // conversion rules are in docs/formats/lake.md, "Typed columns". All functions are thread-safe.
+//
+// The columns of a queue come in two forms. A *flat* list has up to 64 scalars, and is what release 0.2
+// reads. A *tree* may have every type, and each of its nodes is a Column again, whose pointer starts at its
+// parent's value:
+//
+//   address  /address  struct
+//     city   /city     string
+//   items    /items    list
+//     element          struct
+//       sku  /sku      string
 #pragma once
 
 #include <cstdint>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "base/result.h"
+#include "lake/value_kinds.h"
 
 namespace queen::lake {
 
@@ -19,44 +31,146 @@ enum class ColumnType : std::uint8_t {
   string,
   timestamp,  // stored as microseconds since the epoch in UTC (Iceberg's `timestamptz`)
   decimal,    // `decimal(precision,scale)`
+
+  // Only a tree has the types from here on.
+  int32,          // `int`
+  float32,        // `float`
+  date,           // days since the epoch
+  timestamp_ntz,  // a date and time without a zone, in microseconds (Iceberg's `timestamp`)
+  binary,         // from base64
+  json,           // any value, as its JSON text; a string for readers
+  structure,      // `struct`
+  list,
+  map,  // from an object whose keys are data
 };
 
-// What a number in a timestamp column counts since the epoch. With `none`, numbers do not fit.
+// What a number in a column of dates or timestamps counts since the epoch. With `none`, numbers do not fit.
 enum class EpochUnit : std::uint8_t { none, d, s, ms, us, ns };
+
+// Where the type of an automatic column comes from.
+enum class TypeSource : std::uint8_t {
+  values,       // inferred from JSON values (inference.h)
+  schema,       // a writer's schema (writer_schema.h)
+  declaration,  // an operator (declarations.h)
+};
+
+// What the broker remembers about an *automatic* column: one that it has made for a key of the payloads.
+struct Inferred {
+  TypeSource source = TypeSource::values;
+  ValueKinds held = {};  // the kinds of the values that have fitted; a successor must accept them all
+  int widest = 0;        // of a struct: the most keys that one object has had, if that can affect its type
+  std::vector<std::string> aliases = {};  // the pointers of the field in other versions of its schema
+  std::string tag = {};                   // identifies the field in those versions, as a Protobuf number does
+  bool operator==(const Inferred&) const = default;
+};
+
+// The pointer of the automatic column that holds a message's key instead of a part of its payload.
+inline constexpr std::string_view kKeyPointer = "#key";
 
 struct Column {
   std::string name;
-  std::string pointer;  // into the payload (RFC 6901); empty for the whole payload
+  std::string pointer;  // into the parent's value or the payload (RFC 6901); empty for all of it
   ColumnType type = ColumnType::string;
   int precision = 0;  // decimal: all digits, 1 to kDecimalDigitsMax; otherwise 0
   int scale = 0;      // decimal: digits after the point, 0 to `precision`; otherwise 0
 
   EpochUnit unit = EpochUnit::none;
   int id = 0;  // the field id; 0 in revision 0, where it follows from the position
+
+  // Only a tree has the members from here on.
+  // Those of a struct; the `element` of a list; or the `key`, a string, and the `value` of a map.
+  std::vector<Column> fields = {};
+  // If set, a struct expects a field for each key, and a value fits only if the type holds it exactly, unless
+  // an operator has chosen that type.
+  std::optional<Inferred> inferred = {};
+  int since = 0;  // the first revision whose objects have this column
+  // Set in a *successor*, which has another type for the values of its sibling with this id. It takes that
+  // sibling's place once older objects have it too.
+  int replaces = 0;
+
+  bool is_leaf() const { return type < ColumnType::structure; }
+  bool has_type_from(TypeSource source) const { return inferred && inferred->source == source; }
   bool operator==(const Column&) const = default;
+};
+
+// What an operator has decided about automatic columns. A *path* is a JSON pointer from the payload on, with
+// `*` for the positions in a list and the keys of a map.
+struct Overrides {
+  std::vector<std::string> ignored = {};  // the paths that get no column
+  std::vector<Column> types = {};         // leaves without a name, whose `pointer` is a path
+  bool operator==(const Overrides&) const = default;
 };
 
 // The typed columns of a queue at one time.
 struct Columns : std::vector<Column> {
   using vector::vector;
-  // 0 while columns have only been appended. The first other change and every one after it add 1.
+  // 0 while columns have only been appended. The first other change and every one after it add 1. The
+  // revisions of a tree begin above those that a flat list can have.
   int revision = 0;
 
+  // Only a tree has these members.
+  int last_id = 0;         // the last field id that has been given out
+  bool automatic = false;  // each key of a payload is expected to have a column
+  // Objects of an earlier revision than this may lack values that the columns take from their payloads.
+  int fill_before = 0;
+  // Paths that older payloads may have, and that are free for an automatic column again. Its arrival raises
+  // `fill_before`.
+  std::vector<std::string> released = {};
+  bool logical_types = false;  // binary values are decoded in schema::Form::logical
+  Overrides overrides = {};
+
+  bool is_tree() const;
   int field_id(std::size_t index) const;
-  // Returns the position of the column with this field id.
+  // Returns the position of the top-level column with this field id.
   std::optional<std::size_t> index_of(int id) const;
   // No column of this list or of an earlier one has a higher field id.
   int last_field_id() const;
   bool operator==(const Columns&) const = default;
 };
 
-inline constexpr std::size_t kColumnsMax = 64;
-inline constexpr int kRevisionsMax = 1000;  // table metadata may hold a schema for each
+// Calls `visit(column)` for each of `columns` and all that are nested in them, each before its fields.
+template <class Visit>
+void each_column(std::span<const Column> columns, const Visit& visit) {
+  for (const Column& column : columns) {
+    visit(column);
+    each_column(column.fields, visit);
+  }
+}
+
+// A column and its place in a tree.
+struct ColumnPath {
+  const Column* column = nullptr;
+  std::string pointer;  // the path of its values, such as `/items/*/sku`
+  std::string name;     // with those of the columns around it, such as `items.element.sku`
+  int depth = 0;        // 0 at the top
+};
+// Returns the paths in the order of each_column(). They borrow from `columns`.
+std::vector<ColumnPath> paths_of(std::span<const Column> columns);
+
+// Returns how many Parquet columns `columns` take.
+std::size_t count_leaves(std::span<const Column> columns);
+
+inline constexpr std::size_t kColumnsMax = 64;  // of a flat list
+inline constexpr int kRevisionsMax = 1000;      // table metadata may hold a schema for each
 inline constexpr std::size_t kColumnNameBytesMax = 64;
 inline constexpr std::size_t kPointerBytesMax = 256;
 inline constexpr std::size_t kPointerDepthMax = 16;  // reference tokens
 inline constexpr int kDecimalDigitsMax = 38;
-inline constexpr std::size_t kStringValueBytesMax = 16 << 10;  // a longer string does not fit
+inline constexpr std::size_t kStringValueBytesMax = 16 << 10;  // a longer string fits only an inferred column
+
+// The limits of a tree.
+inline constexpr int kTreeRevisionMax = 2'000'000;  // so that its schema id is a 32-bit integer
+inline constexpr std::size_t kLeavesMax = 1'000;    // without those of successors
+inline constexpr int kNestingDepthMax = 12;         // of structs, lists and maps, counting the row
+inline constexpr std::size_t kSuccessorsMax = 16;
+inline constexpr std::size_t kAliasesMax = 8;
+// Iceberg reserves the highest 32-bit ids. The margin also keeps the ids of a refused revision from
+// overflowing.
+inline constexpr int kTreeFieldIdMax = 2'000'000'000;
+// A reader accepts a limited number of Parquet schema elements. A list or a map takes two, and any other
+// column one.
+inline constexpr std::size_t kSchemaElementsMax = 4'000;
+inline constexpr std::size_t kTreeBytesMax = 512 << 10;  // of its JSON, which every Parquet footer holds
 
 // Parquet and Iceberg field ids.
 inline constexpr int kPartitionFieldId = 1;      // `partition`, required string
@@ -90,6 +204,15 @@ inline constexpr int kMessageIdFieldId = 77;    // `_message_id`, optional binar
 inline constexpr int kTraceIdFieldId = 78;      // `_trace_id`, optional binary
 inline constexpr int kProducerFieldId = 79;     // `_producer`, optional string
 inline constexpr int kIncarnationFieldId = 80;  // `_incarnation`, optional binary
+
+// With a tree, the typed columns are followed by one that names the values which did not fit.
+inline constexpr int kMisfitsFieldId = 81;  // `_misfits`, optional list
+inline constexpr int kMisfitFieldId = 82;   // its element, an optional string
+const Column& misfits_column();
+// With a tree, the message columns end with the JSON of a key that has a schema. The table does not show it.
+inline constexpr int kDecodedKeyFieldId = 83;  // `_decoded_key`, optional string
+
+// The highest id of a flat list. A tree gives out the ids after it.
 inline constexpr int kFieldIdMax = typed_field_id(kColumnsMax - 1, kRevisionsMax);
 static_assert(kKeyFieldId == typed_field_id(kColumnsMax));
 
@@ -97,30 +220,43 @@ constexpr bool is_typed_field_id(int id) {
   return (id > kPayloadFieldId && id < kKeyFieldId) || id >= typed_field_id(0, 1);
 }
 
-// `boolean`, `long`, `double`, `string`, `timestamp` or, for example, `decimal(12,2)`. These are Iceberg's
-// names too, except that Iceberg calls this timestamp `timestamptz`.
+// For example `long`, `timestamp`, `decimal(12,2)` or `struct`. These are Iceberg's names too, except for the
+// two timestamps and `json`.
 std::string type_name(const Column& column);
+std::string_view name_of(TypeSource source);
 // Sets the type, precision and scale from such a name. Returns false if it is none.
 bool parse_type(std::string_view text, Column& column);
 
+// Returns whether a top-level column may not have this name, in any case.
+bool is_reserved_name(std::string_view name);
+
 // Checks the limits above and the pointers. A name matches [A-Za-z][A-Za-z0-9_]* and differs, ignoring case,
-// from the other names, the fixed columns and the keys in object paths. No two columns have the same pointer
-// and kind of type (docs/formats/lake.md). Errors: invalid (names the column).
+// from its siblings and, at the top, from the fixed columns and the keys in object paths. No two siblings
+// have the same pointer and kind of type (docs/formats/lake.md). Errors: invalid (names the column).
 Status validate_columns(const Columns& columns);
 
 // Checks that a table with the columns `next` can read objects that were written with `current`, by the rules
 // of https://iceberg.apache.org/spec/#schema-evolution. Errors: conflict (names the column).
 Status check_evolution(const Columns& current, const Columns& next);
 
-// Gives `wanted` the revision and the field ids that make it the successor of `current`. A column keeps the
-// id of the one with its pointer and a type that it can read, or else of the one with its name. Both lists
-// must be valid. Errors: conflict (a type cannot change that way, or there would be too many revisions).
+// Returns whether Iceberg reads the values of a column `from` as `to` without a new field id.
+bool can_promote(const Column& from, const Column& to);
+
+// Returns the next revision of `columns`, unchanged but in the form of a tree.
+Columns next_tree(const Columns& columns);
+
+// Gives the flat list `wanted` the revision and the field ids that make it the successor of `current`. A
+// column keeps the id of the one with its pointer and a type that it can read, or else of the one with its
+// name. Both lists must be valid. Errors: conflict (a type cannot change that way, or there would be too many
+// revisions).
 Result<Columns> evolve_columns(const Columns& current, Columns wanted);
 
 // `[{"name":"total","pointer":"/order/total","type":"decimal(12,2)"}]`, without spaces. After revision 0 it
-// is `{"revision":1,"columns":[…]}`, and each column has an `id`.
+// is `{"revision":1,"columns":[…]}`, and each column has an `id`. A tree has further members; see
+// docs/formats/lake.md.
 std::string encode_columns(const Columns& columns);
-// Parses and validates untrusted JSON of either form. Errors: invalid (names the column and the field).
+// Parses and validates untrusted JSON of any of these forms. Errors: invalid (names the column and the
+// field).
 Result<Columns> parse_columns(std::string_view json);
 
 }  // namespace queen::lake

@@ -54,6 +54,7 @@ struct Record {  // views borrowed until push() returns
   Identity identity = {};    // stored only with IdentityColumns::yes
   // The JSON of a binary value, or empty. Parquet stores it as the `payload`; JSONL ignores it.
   std::string_view decoded = {};
+  std::string_view decoded_key = {};  // the same for its key; only an object with a tree stores it
 };
 
 // Returns whether `payload` has more than a JSON value and the header of a replay. Without message columns,
@@ -73,8 +74,9 @@ class RecordWriter {
   virtual std::uint64_t records() const = 0;
   // The size of the row groups that are complete. 0 for JSONL.
   virtual std::uint64_t encoded_bytes() const { return 0; }
-  // For each typed column, how many values so far did not fit its type and were stored as NULL. A value that
-  // is absent or `null` is not counted. Empty for JSONL.
+  // For each typed column, in the order of each_column(), how many values so far did not fit its type and
+  // were stored as NULL. A value that is absent or `null` is not counted. For a tree, one more number
+  // follows: that of the rows with a value that has no column. Empty for JSONL.
   virtual std::vector<std::uint64_t> misfits() const { return {}; }
 };
 

@@ -14,6 +14,8 @@ namespace queen::lake {
 
 // String bounds are truncated to this size, at a character boundary.
 inline constexpr std::size_t kBoundBytesMax = 64;
+// Of the inferred columns, only this many leaves have statistics: the shallowest.
+inline constexpr std::size_t kInferredStatisticsMax = 64;
 
 struct ColumnStatistics {
   int field_id = 0;
@@ -29,8 +31,9 @@ struct ColumnStatistics {
 
 struct ObjectStatistics {
   std::int64_t record_count = 0;
-  std::vector<ColumnStatistics> columns;  // by ascending field id, from 1; without `_headers`
-  Columns typed_columns;                  // the columns that the object was written with
+  std::vector<ColumnStatistics>
+      columns;            // by ascending field id, from 1; without the leaves in lists and maps
+  Columns typed_columns;  // the columns that the object was written with
 
   bool operator==(const ObjectStatistics&) const = default;
 };

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "json/reader.h"
-#include "lake/typed/extractor.h"
+#include "lake/typed/conversion.h"
 #include "schema/detail/proposal.h"
 
 namespace queen::schema {
@@ -82,8 +82,8 @@ class SampledFields {
       return integer_of(value) ? ColumnType::int64 : ColumnType::string;  // a double would round a large id
     }
     if (value.kind != JsonKind::string) return std::nullopt;
-    lake::Cell time;
-    times_.extract(value.text, {&time, 1});
+    StringArena arena;
+    const lake::Cell time = lake::convert(value, {"time", "", ColumnType::timestamp}, arena);
     return lake::is_null(time) ? ColumnType::string : ColumnType::timestamp;
   }
 
@@ -95,7 +95,6 @@ class SampledFields {
   }
 
   std::deque<Seen> fields_{1};  // the first is the whole value
-  lake::Extractor times_{lake::Columns{{"time", "", ColumnType::timestamp}}};
 };
 
 }  // namespace

@@ -8,6 +8,9 @@ namespace queen::lake {
 
 inline constexpr std::uint64_t kRowGroupRowsMax = 100'000;
 inline constexpr std::uint64_t kRowGroupBytesMax = 512ULL << 20;
+// A row group also ends once its lists and maps have this many cells, because libparquet keeps four bytes for
+// each until its page ends, and a page of NULLs does not end by size.
+inline constexpr std::uint64_t kRowGroupFurtherCellsMax = 8 << 20;
 // Also the limit of every list in a footer. libparquet allocates a list's declared length, and its recursion
 // is as deep as the list of schema elements is long.
 inline constexpr int kRowGroupsMax = 4096;
@@ -16,6 +19,10 @@ inline constexpr std::uint64_t kLookupGroupBytes = 1 << 20;
 // Records that compress very well would reach kRowGroupsMax before their file reaches its target size. After
 // this many small row groups, the size therefore doubles at intervals.
 inline constexpr int kEqualRowGroups = 1024, kRowGroupsPerDoubling = 256;
+// Each leaf takes room in every row group and in the footer. So for each further kNarrowLeaves of a tree, row
+// groups double sooner, and those for lookups begin larger.
+inline constexpr std::size_t kNarrowLeaves = 32;
+inline constexpr int kLookupGroupGrowthMax = 8;
 inline constexpr std::int64_t kPageRowsMax = 20'000;
 inline constexpr std::int64_t kPageBytesMax = 256 << 10;  // only a record above kBatchBytesMax can exceed it
 // Rows reach libparquet in batches that fit in the processor's cache. A larger record gets its own batch.

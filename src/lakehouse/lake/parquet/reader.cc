@@ -105,7 +105,7 @@ class CountedPages final : public parquet::PageReader {
   PageCredit& credit_;
 };
 
-// Decodes one column that is not repeated, in batches. A batch never spans two pages.
+// Decodes one column in batches. A batch never spans two pages.
 class CellReader {
  public:
   explicit CellReader(std::shared_ptr<parquet::ColumnReader> reader) : reader_(std::move(reader)) {}
@@ -114,6 +114,10 @@ class CellReader {
   const Cell& next() {
     if (at_ == count_) refill();
     return cells_[at_++];
+  }
+  // Returns whether the cell that next() has returned has the levels of `cell`.
+  bool has_levels_of(const LeafCell& cell) const {
+    return definitions_[at_ - 1] == cell.definition && repetitions_[at_ - 1] == cell.repetition;
   }
   void check_end() {
     if (at_ < count_ || reader_->HasNext())
@@ -131,6 +135,8 @@ class CellReader {
         return read_as<parquet::Int32Reader>();
       case parquet::Type::INT64:
         return read_as<parquet::Int64Reader>();
+      case parquet::Type::FLOAT:
+        return read_as<parquet::FloatReader>();
       case parquet::Type::DOUBLE:
         return read_as<parquet::DoubleReader>();
       case parquet::Type::FIXED_LEN_BYTE_ARRAY:
@@ -146,14 +152,13 @@ class CellReader {
   template <class Reader, class Convert = std::identity>
   void read_as(const Convert& to_cell = {}) {
     std::array<typename Reader::T, kBatchCells> values{};
-    std::array<std::int16_t, kBatchCells> levels{};
     std::int64_t values_read = 0;
     count_ = static_cast<std::size_t>(static_cast<Reader&>(*reader_).ReadBatch(
-        kBatchCells, levels.data(), nullptr, values.data(), &values_read));
+        kBatchCells, definitions_.data(), repetitions_.data(), values.data(), &values_read));
     const std::int16_t defined = reader_->descr()->max_definition_level();
     std::size_t used = 0;
     for (std::size_t i = 0; i < count_; ++i)
-      cells_[i] = levels[i] == defined ? Cell(to_cell(values[used++])) : Cell();
+      cells_[i] = definitions_[i] == defined ? Cell(to_cell(values[used++])) : Cell();
     if (count_ == 0 || std::cmp_not_equal(used, values_read))
       throw parquet::ParquetException("column ", reader_->descr()->name(), " has fewer values than rows");
     at_ = 0;
@@ -161,6 +166,7 @@ class CellReader {
 
   std::shared_ptr<parquet::ColumnReader> reader_;
   std::array<Cell, kBatchCells> cells_;
+  std::array<std::int16_t, kBatchCells> definitions_{}, repetitions_{};
   std::size_t at_ = 0, count_ = 0;
 };
 
@@ -184,9 +190,10 @@ std::shared_ptr<parquet::ColumnReader> open_chunk(BytesView bytes, std::int64_t 
 // Returns null for a typed column. The others are the same in every object that has them.
 const parquet::ColumnDescriptor* standard_column(int field_id) {
   struct Schema : parquet::SchemaDescriptor {
-    Schema() { Init(make_schema({}, MessageColumns::yes, IdentityColumns::yes)); }
+    Schema() { Init(make_schema(next_tree({}), MessageColumns::yes, IdentityColumns::yes)); }
   };
   static const Schema kSchema;
+  if (field_id == kMisfitFieldId) return nullptr;
   for (int i = 0; i < kSchema.num_columns(); ++i)
     if (kSchema.Column(i)->schema_node()->field_id() == field_id) return kSchema.Column(i);
   return nullptr;
@@ -211,6 +218,7 @@ class GroupCursor final : public RowCursor {
     if (group.has_field(kMessageIdFieldId)) add(identity_, kMessageIdFieldId, kIncarnationFieldId);
     if (!group.has_field(kKeyFieldId)) return;
     add(message_, kKeyFieldId, kTimestampFieldId);
+    if (group.has_field(kDecodedKeyFieldId)) add(decoded_key_, kDecodedKeyFieldId, kDecodedKeyFieldId);
     header_names_ = open_field(group, bytes, kHeaderNameFieldId);
     header_values_ = open_field(group, bytes, kHeaderValueFieldId);
     headers_ = std::make_unique<HeaderColumnReader>(*header_names_, *header_values_);
@@ -247,11 +255,12 @@ class GroupCursor final : public RowCursor {
     record_.ts = std::get<std::int64_t>(fixed_[kTsFieldId - 1].next());
     record_.decoded = {};
     record_.payload = read_payload();
+    if (!decoded_key_.empty()) record_.decoded_key = bytes_or_empty(decoded_key_.front().next());
     if (!identity_.empty())
       record_.identity = {bytes_or_empty(identity_[0].next()), bytes_or_empty(identity_[1].next()),
                           bytes_or_empty(identity_[2].next()), bytes_or_empty(identity_[3].next())};
     credit_.add_row(record_.partition.size() + record_.transaction_id.size() + record_.payload.size() +
-                    record_.identity.producer.size() + record_.decoded.size());
+                    record_.identity.producer.size() + record_.decoded.size() + record_.decoded_key.size());
     return &record_;
   }
 
@@ -277,7 +286,7 @@ class GroupCursor final : public RowCursor {
   }
 
   const Record* check_end() {
-    for (auto* columns : {&fixed_, &message_, &identity_})
+    for (auto* columns : {&fixed_, &message_, &decoded_key_, &identity_})
       for (CellReader& column : *columns) column.check_end();
     if (headers_ && !headers_->at_end())
       throw parquet::ParquetException("column _headers has more values than rows");
@@ -286,7 +295,7 @@ class GroupCursor final : public RowCursor {
 
   PagePool pool_;
   PageCredit credit_;
-  std::vector<CellReader> fixed_, message_, identity_;  // by ascending field id
+  std::vector<CellReader> fixed_, message_, decoded_key_, identity_;  // by ascending field id
   std::shared_ptr<parquet::ColumnReader> header_names_, header_values_;
   std::unique_ptr<HeaderColumnReader> headers_;
   std::uint64_t rows_left_;
@@ -387,34 +396,55 @@ Result<Footer> footer_of_object(BytesView tail, std::uint64_t object_bytes) {
 }
 
 Status compare_typed_values(BytesView object, const parquet::RowGroupMetaData& group, const Footer& footer) {
-  const Columns& columns = footer.typed_columns;
-  // Generation 3 converted fewer values.
-  const bool may_be_null = footer.metadata->created_by().ends_with("(build 3)");
-  const auto matches = [&](const Cell& value, const Cell& stored) {
-    return stored == value || (may_be_null && is_null(stored));
-  };
+  Extractor extractor(footer.typed_columns, kPayloadFieldId);
   PagePool pool(kReaderBytesMax);
   PageCredit unlimited{INT64_MAX, INT64_MAX};  // only the command line calls this
-  std::vector<CellReader> readers;
-  for (int i = 0; i < kPayloadFieldId + std::ssize(columns); ++i) {
-    const auto chunk = group.ColumnChunk(i);
+  const auto open = [&](int leaf) {
+    const auto chunk = group.ColumnChunk(leaf);
     const BytesView pages = object.substr(static_cast<std::size_t>(start_of(*chunk)),
                                           static_cast<std::size_t>(chunk->total_compressed_size()));
-    readers.emplace_back(open_chunk(pages, chunk->num_values(), chunk->compression(),
-                                    *group.schema()->Column(i), pool.capped, unlimited));
-  }
-  Extractor extractor(columns);
-  std::vector<Cell> row(readers.size()), expected(columns.size());
+    return CellReader(open_chunk(pages, chunk->num_values(), chunk->compression(),
+                                 *group.schema()->Column(leaf), pool.capped, unlimited));
+  };
+  std::vector<CellReader> readers;
+  while (readers.size() < kPayloadFieldId + extractor.leaves())
+    readers.push_back(open(static_cast<int>(readers.size())));
+  const auto open_if_present = [&](const char* name) {
+    const int leaf = group.schema()->ColumnIndex(name);
+    return leaf >= 0 ? std::optional(open(leaf)) : std::nullopt;
+  };
+  auto binary_values = open_if_present("_value"), keys = open_if_present("_key");
+  auto decoded_keys = open_if_present("_decoded_key");
+  const auto next_bytes = [](auto& reader) { return reader ? bytes_or_empty(reader->next()) : BytesView(); };
+
+  // Generation 3 converted fewer values.
+  const bool may_be_null = footer.metadata->created_by().ends_with("(build 3)");
+  const auto is_stored = [&](const LeafCell& cell) {
+    const Cell& stored = readers[cell.leaf].next();
+    return (stored == cell.value && readers[cell.leaf].has_levels_of(cell)) ||
+           (may_be_null && is_null(stored));
+  };
+
+  std::array<Cell, kPayloadFieldId> fixed;
+  std::vector<LeafCell> expected;
   for (std::int64_t left = group.num_rows(); left > 0; --left) {
-    std::ranges::transform(readers, row.begin(), &CellReader::next);
-    extractor.extract(bytes_or_empty(row[kPayloadFieldId - 1]), expected);
-    const auto differs = std::ranges::mismatch(expected, std::span(row).last(columns.size()), matches).in1;
+    std::ranges::transform(std::span(readers).first(fixed.size()), fixed.begin(), &CellReader::next);
+    const bool is_binary = binary_values && !is_null(binary_values->next());
+    const BytesView key = key_document(next_bytes(keys), next_bytes(decoded_keys));
+    expected.clear();
+    if (is_binary && is_null(fixed[kPayloadFieldId - 1])) {
+      extractor.reject(expected, key);
+    } else {
+      extractor.extract(bytes_or_empty(fixed[kPayloadFieldId - 1]), expected, key);
+    }
+
+    const auto differs = std::ranges::find_if_not(expected, is_stored);
     if (differs == expected.end()) continue;
     return Error{Errc::corrupt,
                  fmt::format("column {} of partition {} offset {} does not match the payload",
-                             columns[static_cast<std::size_t>(differs - expected.begin())].name,
-                             std::get<BytesView>(row[kPartitionFieldId - 1]),
-                             std::get<std::int64_t>(row[kOffsetFieldId - 1]))};
+                             group.schema()->Column(static_cast<int>(differs->leaf))->path()->ToDotString(),
+                             std::get<BytesView>(fixed[kPartitionFieldId - 1]),
+                             std::get<std::int64_t>(fixed[kOffsetFieldId - 1]))};
   }
   for (CellReader& reader : readers) reader.check_end();
   return {};
@@ -459,7 +489,7 @@ Result<std::unique_ptr<RecordReader>> open_parquet(BytesView object, std::int64_
 Status verify_typed_values(BytesView object) {
   const auto footer = footer_of_object(object, object.size());
   if (!footer) return footer.error();
-  if (footer->typed_columns.empty()) return {};
+  if (footer->typed_columns.empty() && !footer->typed_columns.is_tree()) return {};
   return catch_parquet(Errc::corrupt, [&] {
     Status status;
     for (int g = 0; status && g < footer->metadata->num_row_groups(); ++g)

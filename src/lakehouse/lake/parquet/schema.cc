@@ -21,21 +21,59 @@ ParquetType parquet_type_of(const Column& column) {
       return {LogicalType::None(), Type::INT64};
     case ColumnType::float64:
       return {LogicalType::None(), Type::DOUBLE};
+    case ColumnType::int32:
+      return {LogicalType::None(), Type::INT32};
+    case ColumnType::float32:
+      return {LogicalType::None(), Type::FLOAT};
+    case ColumnType::date:
+      return {LogicalType::Date(), Type::INT32};
+    case ColumnType::binary:
+      return {LogicalType::None(), Type::BYTE_ARRAY};
     case ColumnType::string:
+    case ColumnType::json:
       return {LogicalType::String(), Type::BYTE_ARRAY};
     case ColumnType::timestamp:
-      return {LogicalType::Timestamp(/*is_adjusted_to_utc=*/true, LogicalType::TimeUnit::MICROS),
-              Type::INT64};
-    case ColumnType::decimal:
+    case ColumnType::timestamp_ntz: {
+      const bool is_adjusted_to_utc = column.type == ColumnType::timestamp;
+      return {LogicalType::Timestamp(is_adjusted_to_utc, LogicalType::TimeUnit::MICROS), Type::INT64};
+    }
+    default:
       break;
   }
+
   const auto decimal = LogicalType::Decimal(column.precision, column.scale);
   if (column.precision <= kInt32DigitsMax) return {decimal, Type::INT32};
   if (column.precision <= kInt64DigitsMax) return {decimal, Type::INT64};
   return {decimal, Type::FIXED_LEN_BYTE_ARRAY, decimal_bytes(column.precision)};
 }
 
-void add_message_columns(parquet::schema::NodeVector& fields) {
+// Lists and maps have the three levels of
+// https://github.com/apache/parquet-format/blob/master/LogicalTypes.md.
+parquet::schema::NodePtr node_of(const Column& column, int id, parquet::Repetition::type repetition) {
+  using parquet::LogicalType;
+  using parquet::Repetition;
+  using parquet::schema::GroupNode;
+  if (column.is_leaf()) {
+    const ParquetType type = parquet_type_of(column);
+    return parquet::schema::PrimitiveNode::Make(column.name, repetition, type.logical, type.physical,
+                                                type.length, id);
+  }
+
+  parquet::schema::NodeVector fields;
+  for (const Column& field : column.fields) {
+    const bool is_key = column.type == ColumnType::map && fields.empty();
+    fields.push_back(node_of(field, field.id, is_key ? Repetition::REQUIRED : Repetition::OPTIONAL));
+  }
+  if (column.type == ColumnType::structure)
+    return GroupNode::Make(column.name, repetition, fields, parquet::ConvertedType::NONE, id);
+
+  const bool is_list = column.type == ColumnType::list;
+  const auto repeated = GroupNode::Make(is_list ? "list" : "key_value", Repetition::REPEATED, fields);
+  return GroupNode::Make(column.name, repetition, {repeated},
+                         is_list ? LogicalType::List() : LogicalType::Map(), id);
+}
+
+void add_message_columns(parquet::schema::NodeVector& fields, bool of_tree) {
   using parquet::LogicalType;
   using parquet::Repetition;
   using parquet::schema::GroupNode;
@@ -55,6 +93,8 @@ void add_message_columns(parquet::schema::NodeVector& fields) {
   const auto list = GroupNode::Make("list", Repetition::REPEATED, {element});
   fields.push_back(
       GroupNode::Make("_headers", Repetition::OPTIONAL, {list}, LogicalType::List(), kHeadersFieldId));
+  if (of_tree)
+    fields.push_back(leaf("_decoded_key", parquet_type_of({"", "", ColumnType::string}), kDecodedKeyFieldId));
 }
 
 void add_identity_columns(parquet::schema::NodeVector& fields) {
@@ -78,16 +118,14 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
        {ColumnType::string, ColumnType::int64, ColumnType::string, ColumnType::timestamp, ColumnType::string})
     all.push_back({std::string(kFixedColumnNames[all.size()]), "", type});
   all.insert(all.end(), columns.begin(), columns.end());
+  if (columns.is_tree()) all.push_back(misfits_column());
 
   parquet::schema::NodeVector fields;
   for (const Column& column : all) {
     const int id = column.id != 0 ? column.id : static_cast<int>(fields.size()) + 1;
-    const ParquetType type = parquet_type_of(column);
-    fields.push_back(parquet::schema::PrimitiveNode::Make(
-        column.name, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL, type.logical,
-        type.physical, type.length, id));
+    fields.push_back(node_of(column, id, id < kPayloadFieldId ? Repetition::REQUIRED : Repetition::OPTIONAL));
   }
-  if (message_columns == MessageColumns::yes) add_message_columns(fields);
+  if (message_columns == MessageColumns::yes) add_message_columns(fields, columns.is_tree());
   if (identity_columns == IdentityColumns::yes) add_identity_columns(fields);
   return std::static_pointer_cast<parquet::schema::GroupNode>(
       parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));

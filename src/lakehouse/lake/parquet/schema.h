@@ -13,17 +13,8 @@ namespace queen::lake {
 inline constexpr BytesView kMagic = "PAR1";  // at both ends of a file
 inline constexpr char kColumnsKey[] = "queen.columns";
 
-// The leaves of the message columns, in order.
-enum MessageLeaf : std::size_t {
-  kKeyLeaf,
-  kValueLeaf,
-  kTimestampLeaf,
-  kHeaderNameLeaf,
-  kHeaderValueLeaf,
-  kMessageLeaves
-};
-
-inline constexpr std::size_t kIdentityLeaves = 4;
+// The first leaves of the message columns, in order. Those of the headers follow.
+enum MessageLeaf : std::size_t { kKeyLeaf, kValueLeaf, kTimestampLeaf };
 
 // Requires validate_columns(columns).
 std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,

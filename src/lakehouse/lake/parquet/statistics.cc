@@ -7,6 +7,8 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <deque>
+#include <set>
 
 #include "base/text.h"
 #include "lake/parquet/exceptions.h"
@@ -40,6 +42,12 @@ std::optional<DecodedBound> decode_bound(const parquet::ColumnDescriptor& column
     case parquet::Type::FIXED_LEN_BYTE_ARRAY:
       if (std::ssize(plain) == column.type_length()) return integer(from_big_endian(plain));
       break;
+    case parquet::Type::FLOAT: {
+      if (plain.size() != sizeof(float)) break;
+      const auto value = std::bit_cast<float>(load_le<std::uint32_t>(plain.data()));
+      if (!std::isnan(value)) return DecodedBound{double{value}, plain};
+      break;
+    }
     case parquet::Type::DOUBLE: {
       if (plain.size() != sizeof(double)) break;
       const auto value = std::bit_cast<double>(load_le<std::uint64_t>(plain.data()));
@@ -88,11 +96,31 @@ Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata
   return out;
 }
 
+// Returns the ids of the leaves whose statistics a manifest does not get, because a wide tree would
+// make it large: all inferred ones but the shallowest, and JSON text, whose bounds help no query.
+std::set<int> ids_without_statistics(const Columns& columns) {
+  std::set<int> ids{kDecodedKeyFieldId};
+  std::size_t inferred = 0;
+  std::deque<const Column*> by_depth;
+  for (const Column& column : columns) by_depth.push_back(&column);
+  for (; !by_depth.empty(); by_depth.pop_front()) {
+    const Column& column = *by_depth.front();
+    if (column.type == ColumnType::structure)
+      for (const Column& field : column.fields) by_depth.push_back(&field);
+    if (!column.is_leaf()) continue;
+    if (column.type == ColumnType::json || (column.inferred && ++inferred > kInferredStatisticsMax))
+      ids.insert(column.id);
+  }
+  return ids;
+}
+
 Result<ObjectStatistics> object_statistics(const Footer& footer) {
   const parquet::FileMetaData& metadata = *footer.metadata;
   ObjectStatistics out{metadata.num_rows(), {}, footer.typed_columns};
+  const std::set<int> left_out = ids_without_statistics(footer.typed_columns);
   for (int i = 0; i < metadata.num_columns(); ++i) {
-    if (metadata.schema()->Column(i)->max_repetition_level() > 0) continue;
+    const parquet::ColumnDescriptor& leaf = *metadata.schema()->Column(i);
+    if (leaf.max_repetition_level() > 0 || left_out.contains(leaf.schema_node()->field_id())) continue;
     auto column = column_statistics(metadata, i);
     if (!column) return std::move(column).error();
     out.columns.push_back(*std::move(column));

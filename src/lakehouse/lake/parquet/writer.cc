@@ -86,10 +86,11 @@ std::shared_ptr<parquet::WriterProperties> writer_properties(Codec codec, const 
     if (id == kOffsetFieldId || id == kTsFieldId)
       builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);
     const parquet::Type::type type = column.physical_type();
+    const bool is_floating = type == parquet::Type::DOUBLE || type == parquet::Type::FLOAT;
     const bool typed_and_repetitive =
-        is_typed_column(column) && type != parquet::Type::DOUBLE && type != parquet::Type::BOOLEAN;
+        is_typed_column(column) && !is_floating && type != parquet::Type::BOOLEAN;
     if (id == kPartitionFieldId || id == kKeyFieldId || id == kHeaderNameFieldId || id == kProducerFieldId ||
-        id == kIncarnationFieldId || typed_and_repetitive)
+        id == kIncarnationFieldId || id == kMisfitFieldId || id == kDecodedKeyFieldId || typed_and_repetitive)
       builder.enable_dictionary(column.path());
     if (type == parquet::Type::BYTE_ARRAY) builder.disable_statistics(column.path());  // see ChunkWriter
   }
@@ -127,46 +128,44 @@ std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStrea
                                    properties.page_checksum_enabled(), nullptr, nullptr, options);
 }
 
-// One column of a batch.
-struct ColumnCells {
-  std::span<const Cell> batch;
-  std::size_t column, columns;
-};
+// The cells of one leaf in a batch of rows.
+using ColumnCells = std::span<const LeafCell>;
 
 // A copy of the cells of one string column. Not movable, because they borrow from `text`.
 struct StringBatch {
-  explicit StringBatch(const ColumnCells& from) {
-    cells.reserve(from.batch.size() / from.columns);
+  explicit StringBatch(ColumnCells from) : cells(from.begin(), from.end()) {
     std::size_t text_bytes = 0;
-    for (std::size_t at = from.column; at < from.batch.size(); at += from.columns)
-      if (const auto* value = std::get_if<BytesView>(&cells.emplace_back(from.batch[at])))
-        text_bytes += value->size();
+    for (const LeafCell& cell : cells)
+      if (const auto* value = std::get_if<BytesView>(&cell.value)) text_bytes += value->size();
+
     text.resize(text_bytes);
     char* copy = text.data();
-    for (Cell& cell : cells)
-      if (auto* value = std::get_if<BytesView>(&cell)) {
+    for (LeafCell& cell : cells)
+      if (auto* value = std::get_if<BytesView>(&cell.value)) {
         *value = {copy, value->copy(copy, value->size())};
         copy += value->size();
       }
   }
   StringBatch(const StringBatch&) = delete;
 
-  std::size_t bytes() const { return sizeof *this + text.size() + cells.size() * sizeof(Cell); }
+  std::size_t bytes() const { return sizeof *this + text.size() + cells.size() * sizeof(LeafCell); }
 
+  std::vector<LeafCell> cells;
   Bytes text;
-  std::vector<Cell> cells;
 };
 
 // Writes one column of one row group.
 class ChunkWriter {
  public:
   ChunkWriter(std::shared_ptr<BytesStream> file, const parquet::WriterProperties& properties,
-              parquet::ColumnChunkMetaDataBuilder& metadata, Effort effort)
+              parquet::ColumnChunkMetaDataBuilder& metadata, Effort effort, bool may_defer)
       : metadata_(metadata),
         writer_(parquet::ColumnWriter::Make(
-            &metadata, make_page_writer(std::move(file), properties, metadata, effort), &properties)) {}
+            &metadata, make_page_writer(std::move(file), properties, metadata, effort), &properties)),
+        defers_(may_defer && writer_->type() == parquet::Type::BYTE_ARRAY &&
+                is_typed_column(*metadata.descr())) {}
 
-  void write(const ColumnCells& cells) {
+  void write(ColumnCells cells) {
     if (is_header_leaf()) return encode_headers(cells);
     if (!defers_) return encode(cells);
     deferred_bytes_ += deferred_.emplace_back(cells).bytes();
@@ -182,23 +181,25 @@ class ChunkWriter {
   }
 
  private:
-  bool is_header_leaf() const { return metadata_.descr()->max_repetition_level() > 0; }
+  bool is_header_leaf() const {
+    const int id = metadata_.descr()->schema_node()->field_id();
+    return id == kHeaderNameFieldId || id == kHeaderValueFieldId;
+  }
 
   // The cells of both leaves hold all the headers of their row.
-  void encode_headers(const ColumnCells& cells) {
+  void encode_headers(ColumnCells cells) {
     std::vector<MessageHeaders> rows;
-    for (std::size_t at = cells.column; at < cells.batch.size(); at += cells.columns)
-      rows.push_back({std::get<BytesView>(cells.batch[at])});
+    for (const LeafCell& cell : cells) rows.push_back({std::get<BytesView>(cell.value)});
     write_headers(*writer_, rows);
   }
 
   void encode_deferred() {
-    for (const StringBatch& batch : deferred_) encode({batch.cells, 0, 1});
+    for (const StringBatch& batch : deferred_) encode(batch.cells);
     deferred_.clear();
     deferred_bytes_ = 0;
   }
 
-  void encode(const ColumnCells& cells) {
+  void encode(ColumnCells cells) {
     const auto data_of = [](BytesView bytes) { return reinterpret_cast<const std::uint8_t*>(bytes.data()); };
     switch (writer_->type()) {
       case parquet::Type::BOOLEAN:
@@ -207,6 +208,8 @@ class ChunkWriter {
         return write_as<parquet::Int32Writer, std::int32_t>(cells);
       case parquet::Type::INT64:
         return write_as<parquet::Int64Writer, std::int64_t>(cells);
+      case parquet::Type::FLOAT:
+        return write_as<parquet::FloatWriter, float>(cells);
       case parquet::Type::DOUBLE:
         return write_as<parquet::DoubleWriter, double>(cells);
       case parquet::Type::FIXED_LEN_BYTE_ARRAY:
@@ -221,20 +224,22 @@ class ChunkWriter {
   }
 
   template <class Writer, class Value, class Convert = std::identity>
-  void write_as(const ColumnCells& cells, const Convert& to_parquet = {}) {
-    const std::size_t rows = cells.batch.size() / cells.columns;
-    const auto values = std::make_unique<typename Writer::T[]>(rows);
-    std::vector<std::int16_t> levels(rows);
+  void write_as(ColumnCells cells, const Convert& to_parquet = {}) {
+    const auto values = std::make_unique<typename Writer::T[]>(cells.size());
+    std::vector<std::int16_t> levels(2 * cells.size());
+    std::int16_t* const definitions = levels.data();
+    std::int16_t* const repetitions = levels.data() + cells.size();
     std::size_t count = 0;
-    for (std::size_t row = 0; row < rows; ++row) {
-      const Cell& cell = cells.batch[row * cells.columns + cells.column];
-      if (is_null(cell)) continue;
-      levels[row] = 1;
-      values[count++] = to_parquet(std::get<Value>(cell));
+    for (std::size_t i = 0; i < cells.size(); ++i) {
+      definitions[i] = cells[i].definition;
+      repetitions[i] = cells[i].repetition;
+      if (!is_null(cells[i].value)) values[count++] = to_parquet(std::get<Value>(cells[i].value));
     }
-    nulls_ += static_cast<std::int64_t>(rows - count);
-    static_cast<Writer&>(*writer_).WriteBatch(static_cast<std::int64_t>(rows), levels.data(), nullptr,
-                                              values.get());
+
+    nulls_ += static_cast<std::int64_t>(cells.size() - count);
+    const bool repeated = metadata_.descr()->max_repetition_level() > 0;
+    static_cast<Writer&>(*writer_).WriteBatch(std::ssize(cells), definitions,
+                                              repeated ? repetitions : nullptr, values.get());
   }
 
   parquet::EncodedStatistics text_statistics() const {
@@ -254,7 +259,7 @@ class ChunkWriter {
   std::int64_t nulls_ = 0;
   // Compressing the payloads evicts a dictionary of strings from the processor's cache. The batches of a
   // typed string column are therefore encoded many at a time, which does not change the output.
-  const bool defers_ = writer_->type() == parquet::Type::BYTE_ARRAY && is_typed_column(*metadata_.descr());
+  const bool defers_;
   std::deque<StringBatch> deferred_;
   std::size_t deferred_bytes_ = 0;
 };
@@ -275,19 +280,21 @@ class FileEncoder {
     metadata_ = parquet::FileMetaDataBuilder::Make(&schema_, properties_);
   }
 
-  // Appends rows to the open row group, or to a new one. `cells` holds at least one row, row after row, and
-  // is borrowed until return.
-  void write_batch(std::span<const Cell> cells) {
-    const auto columns = static_cast<std::size_t>(schema_.num_columns());
+  std::size_t leaves() const { return static_cast<std::size_t>(schema_.num_columns()); }
+
+  // Appends rows to the open row group, or to a new one. `leaves` has the cells of each leaf for at least one
+  // row, and is borrowed until return.
+  void write_batch(std::span<const std::vector<LeafCell>> leaves) {
     if (group_ == nullptr) {
       if (closed_groups_ == kRowGroupsMax)
         throw parquet::ParquetException("an object has at most ", kRowGroupsMax, " row groups");
       group_ = metadata_->AppendRowGroup();
-      for (std::size_t i = 0; i < columns; ++i)
-        chunks_.emplace_back(file_, *properties_, *group_->NextColumnChunk(), effort_);
+      const bool may_defer = count_leaves(columns_) <= kColumnsMax;  // each leaf that defers takes memory
+      while (chunks_.size() < leaves.size())
+        chunks_.emplace_back(file_, *properties_, *group_->NextColumnChunk(), effort_, may_defer);
     }
-    for (std::size_t i = 0; i < columns; ++i) chunks_[i].write({cells, i, columns});
-    group_rows_ += static_cast<std::int64_t>(cells.size() / columns);
+    for (std::size_t i = 0; i < leaves.size(); ++i) chunks_[i].write(leaves[i]);
+    group_rows_ += std::ssize(leaves.front());
   }
 
   // Does nothing if no row group is open.
@@ -314,7 +321,7 @@ class FileEncoder {
       keys->Append("queen.queue", origin_.queue);
       keys->Append("queen.tenant", origin_.tenant);
     }
-    if (!columns_.empty()) keys->Append(kColumnsKey, encode_columns(columns_));
+    if (!columns_.empty() || columns_.is_tree()) keys->Append(kColumnsKey, encode_columns(columns_));
     parquet::WriteFileMetaData(*metadata_->Finish(keys), file_.get());
     return file_->take();
   }
@@ -335,39 +342,38 @@ class FileEncoder {
 
 constexpr std::size_t kFixedColumns = std::size(kFixedColumnNames);
 
-// The size of a row for the limits: its strings and, per cell, the size of a number.
-std::uint64_t bytes_of(std::span<const Cell> row) {
-  std::uint64_t bytes = row.size() * sizeof(std::int64_t);
-  for (const Cell& cell : row)
-    if (const auto* text = std::get_if<BytesView>(&cell)) bytes += text->size();
-  return bytes;
-}
-
 // Holds rows, with copies of their strings, until they fill a batch.
 class Batcher {
  public:
   Batcher(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns,
           ParquetLayout layout)
-      : layout_(layout), file_(codec, std::move(origin), columns, message_columns, layout) {}
+      : layout_(layout),
+        file_(codec, std::move(origin), columns, message_columns, layout),
+        null_bytes_(columns.is_tree() ? 1 : sizeof(std::int64_t)),
+        leaves_(file_.leaves()),
+        width_(columns.is_tree() ? static_cast<int>(leaves_.size() / kNarrowLeaves) + 1 : 1) {
+    if (layout.identity_columns == IdentityColumns::yes)
+      layout_.bytes *= static_cast<std::uint64_t>(std::min(width_, kLookupGroupGrowthMax));
+  }
 
-  void add(std::span<const Cell> row) {
+  void add(std::span<const LeafCell> row) {
     const std::uint64_t bytes = bytes_of(row);
-    if (group_rows_ == layout_.rows || group_bytes_ + bytes > layout_.bytes) {
-      flush();
-      file_.close_row_group();
-      group_rows_ = group_bytes_ = 0;
-      const int groups = file_.closed_groups();
-      if (layout_.ranged && groups >= kEqualRowGroups && groups % kRowGroupsPerDoubling == 0)
-        layout_.bytes = std::min(2 * layout_.bytes, kRowGroupBytesMax);
-    }
-    ++group_rows_;
-    group_bytes_ += bytes;
+    const bool group_full = group_.rows == layout_.rows || group_.bytes + bytes > layout_.bytes ||
+                            group_.further_cells >= kRowGroupFurtherCellsMax;
+    if (group_full) close_row_group();
+    ++group_.rows;
+    group_.bytes += bytes;
+    group_.further_cells += row.size() - leaves_.size();
+
+    // A row that is larger than a batch is written alone, so its strings need no copy.
     if (batch_bytes_ + bytes > kBatchBytesMax) flush();
-    if (bytes > kBatchBytesMax) return file_.write_batch(row);
+    const bool alone = bytes > kBatchBytesMax;
     batch_bytes_ += bytes;
-    cells_.insert(cells_.end(), row.begin(), row.end());
-    for (Cell& cell : std::span(cells_).last(row.size()))
-      if (auto* text = std::get_if<BytesView>(&cell)) *text = copy_of(*text);
+    for (const LeafCell& cell : row) {
+      auto* text = std::get_if<BytesView>(&leaves_[cell.leaf].emplace_back(cell).value);
+      if (text != nullptr && !alone) *text = copy_of(*text);
+    }
+    if (alone) flush();
   }
 
   void set_effort(Effort effort) { file_.set_effort(effort); }
@@ -379,6 +385,17 @@ class Batcher {
   }
 
  private:
+  // The size of a row for the limits: its strings and, per cell, the size of a number. The NULLs of a tree
+  // count less, because a wide tree has mostly NULLs, and a batch of a few rows is slow.
+  std::uint64_t bytes_of(std::span<const LeafCell> row) const {
+    std::uint64_t bytes = 0;
+    for (const LeafCell& cell : row) {
+      bytes += is_null(cell.value) ? null_bytes_ : sizeof(std::int64_t);
+      if (const auto* text = std::get_if<BytesView>(&cell.value)) bytes += text->size();
+    }
+    return bytes;
+  }
+
   BytesView copy_of(BytesView text) {
     char* const copy = strings_.get() + string_bytes_;
     string_bytes_ += text.copy(copy, text.size());
@@ -386,17 +403,42 @@ class Batcher {
   }
 
   void flush() {
-    if (cells_.empty()) return;
-    file_.write_batch(cells_);
-    cells_.clear();
+    if (leaves_.front().empty()) return;
+    file_.write_batch(leaves_);
+
+    // Each of a thousand leaves could otherwise keep the capacity of its longest list.
+    const std::size_t kept_cells = 4 * kBatchBytesMax / leaves_.size();
+    for (std::vector<LeafCell>& cells : leaves_) {
+      cells.clear();
+      if (cells.capacity() > kept_cells) cells.shrink_to_fit();
+    }
     string_bytes_ = 0;
     batch_bytes_ = 0;
   }
 
+  void close_row_group() {
+    flush();
+    file_.close_row_group();
+    group_ = {};
+    const int groups = file_.closed_groups();
+    const int equal_groups = kEqualRowGroups / width_;
+    const int groups_per_doubling = std::max(1, kRowGroupsPerDoubling / width_);
+    if (layout_.ranged && groups >= equal_groups && groups % groups_per_doubling == 0)
+      layout_.bytes = std::min(2 * layout_.bytes, kRowGroupBytesMax);
+  }
+
+  struct GroupSize {
+    std::uint64_t rows = 0, bytes = 0;
+    std::uint64_t further_cells = 0;  // those beyond one for each leaf and row
+  };
+
   ParquetLayout layout_;
   FileEncoder file_;
-  std::uint64_t group_rows_ = 0, group_bytes_ = 0, batch_bytes_ = 0;
-  std::vector<Cell> cells_;
+  const std::uint64_t null_bytes_;
+  GroupSize group_;
+  std::uint64_t batch_bytes_ = 0;
+  std::vector<std::vector<LeafCell>> leaves_;
+  const int width_;  // 1, unless the columns are a wide tree; see kNarrowLeaves
   const std::unique_ptr<char[]> strings_ = std::make_unique_for_overwrite<char[]>(kBatchBytesMax);
   std::size_t string_bytes_ = 0;
 };
@@ -406,11 +448,10 @@ class ParquetWriter final : public RecordWriter {
   ParquetWriter(Codec codec, Origin origin, ParquetLayout layout, const Columns& columns,
                 MessageColumns message_columns)
       : batcher_(codec, std::move(origin), columns, message_columns, layout),
-        extractor_(columns),
+        extractor_(columns, kFixedColumns),
+        has_tree_(columns.is_tree()),
         message_columns_(message_columns),
-        identity_leaves_(layout.identity_columns == IdentityColumns::yes ? kIdentityLeaves : 0),
-        row_(kFixedColumns + columns.size() + identity_leaves_ +
-             (message_columns == MessageColumns::yes ? std::size_t{kMessageLeaves} : 0)) {}
+        identity_columns_(layout.identity_columns) {}
 
   Status push(const Record& record) override {
     if (finished_) return invalid_record(record, "was pushed into a finished object");
@@ -439,35 +480,44 @@ class ParquetWriter final : public RecordWriter {
 
   std::uint64_t records() const override { return records_; }
   std::uint64_t encoded_bytes() const override { return batcher_.encoded_bytes(); }
-  std::vector<std::uint64_t> misfits() const override {
-    std::vector<std::uint64_t> counts = extractor_.misfits();
-    for (std::uint64_t& count : counts) count += binary_values_;
-    return counts;
-  }
+  std::vector<std::uint64_t> misfits() const override { return extractor_.misfits(); }
 
  private:
   void fill_row(const Record& record, const MessageContent& content) {
+    const auto unless_empty = [](BytesView value) { return value.empty() ? Cell() : Cell(value); };
+    std::uint32_t leaf = 0;
+    const auto add = [&](const Cell& value) {
+      row_.push_back({.leaf = leaf++, .definition = !is_null(value), .value = value});
+    };
+
     const BytesView payload = content.binary ? record.decoded : content.value;
-    row_[kPartitionFieldId - 1] = record.partition;
-    row_[kOffsetFieldId - 1] = static_cast<std::int64_t>(record.offset);
-    row_[kTransactionIdFieldId - 1] = record.transaction_id;
-    row_[kTsFieldId - 1] = record.ts;
-    row_[kPayloadFieldId - 1] = payload.empty() ? Cell() : Cell(payload);
-    if (identity_leaves_ > 0) {
-      const auto& [message_id, trace_id, producer, incarnation] = record.identity;
-      auto cell = std::span(row_).last(kIdentityLeaves).begin();
-      for (const BytesView value : {message_id, trace_id, producer, incarnation})
-        *cell++ = value.empty() ? Cell() : Cell(value);
+    row_.clear();
+    add(record.partition);
+    add(static_cast<std::int64_t>(record.offset));
+    add(record.transaction_id);
+    add(record.ts);
+    add(unless_empty(payload));
+
+    const BytesView key = key_document(content.key, record.decoded_key);
+    if (content.binary && payload.empty()) {
+      extractor_.reject(row_, key);
+    } else {
+      extractor_.extract(payload, row_, key);
     }
-    const std::span<Cell> rest = std::span(row_).first(row_.size() - identity_leaves_).subspan(kFixedColumns);
-    if (message_columns_ == MessageColumns::no) return extractor_.extract(payload, rest);
-    extractor_.extract(payload, rest.first(rest.size() - kMessageLeaves));
-    const std::span<Cell> leaves = rest.last(kMessageLeaves);
-    leaves[kKeyLeaf] = content.key ? Cell(*content.key) : Cell();
-    leaves[kValueLeaf] = content.binary ? Cell(content.value) : Cell();
-    leaves[kTimestampLeaf] = content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell();
-    leaves[kHeaderNameLeaf] = leaves[kHeaderValueLeaf] = content.headers.encoded;
-    if (content.binary && payload.empty()) ++binary_values_;
+    leaf += extractor_.leaves();
+
+    if (message_columns_ == MessageColumns::yes) {
+      add(content.key ? Cell(*content.key) : Cell());
+      add(content.binary ? Cell(content.value) : Cell());
+      add(content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell());
+      add(content.headers.encoded);  // for their names
+      add(content.headers.encoded);  // for their values
+      if (has_tree_) add(unless_empty(record.decoded_key));
+    }
+    if (identity_columns_ == IdentityColumns::yes) {
+      const auto& [message_id, trace_id, producer, incarnation] = record.identity;
+      for (const BytesView value : {message_id, trace_id, producer, incarnation}) add(unless_empty(value));
+    }
   }
 
   static Status check_sizes(const Record& record) {
@@ -482,11 +532,12 @@ class ParquetWriter final : public RecordWriter {
 
   Batcher batcher_;
   Extractor extractor_;
+  const bool has_tree_;
   const MessageColumns message_columns_;
-  const std::size_t identity_leaves_;
-  std::vector<Cell> row_;
+  const IdentityColumns identity_columns_;
+  std::vector<LeafCell> row_;
   RecordOrder order_;
-  std::uint64_t records_ = 0, binary_values_ = 0;
+  std::uint64_t records_ = 0;
   bool finished_ = false;
 };
 

@@ -43,7 +43,7 @@ TEST(Columns, RejectMalformedPointersAndTypes) {
   for (const std::string pointer : {"a", "/a~", "/a~2", "$.a", "/\xFF"})
     EXPECT_THAT(error_of("a", pointer, "long"), HasSubstr("pointer must be")) << pointer;
   for (const std::string type :
-       {"", "int", "long(", "decimal", "decimal(", "decimal(1)", "decimal(9,2)x", "decimal(0,0)",
+       {"", "integer", "long(", "decimal", "decimal(", "decimal(1)", "decimal(9,2)x", "decimal(0,0)",
         "decimal(39,0)", "decimal(2,3)", "decimal(2,-1)", "decimal(99999999999,1)"})
     EXPECT_THAT(error_of("a", "/a", type), HasSubstr("columns[0]: type ")) << type;
 }

@@ -13,10 +13,10 @@ using testing::ElementsAre;
 // Returns each value as text, `NULL`, or `misfit` for a NULL that was counted.
 std::vector<std::string> values_of(const Columns& columns, BytesView payload) {
   Extractor extractor(columns);
-  std::vector<Cell> cells(columns.size());
+  std::vector<LeafCell> cells;
   extractor.extract(payload, cells);
   std::vector<std::string> values;
-  for (const Cell& cell : cells) {
+  for (const LeafCell& cell : cells) {
     const auto describe = [&]<class T>(const T& value) -> std::string {
       if constexpr (std::is_same_v<T, std::monostate>) {
         return extractor.misfits()[values.size()] == 0 ? "NULL" : "misfit";
@@ -24,7 +24,7 @@ std::vector<std::string> values_of(const Columns& columns, BytesView payload) {
         return fmt::format("{}", value);
       }
     };
-    values.push_back(std::visit(describe, cell));
+    values.push_back(std::visit(describe, cell.value));
   }
   return values;
 }
@@ -166,11 +166,11 @@ TEST(Extractor, TheLastDuplicateKeyWins) {
 
 TEST(Extractor, KeepsNothingFromThePreviousPayload) {
   Extractor extractor(longs_at({"/o/a"}));
-  Cell cells[1];
+  std::vector<LeafCell> cells;
   for (const BytesView next : {"{}", "7", ""}) {
     extractor.extract(R"({"o":{"a":1}})", cells);
     extractor.extract(next, cells);
-    EXPECT_TRUE(is_null(cells[0]));
+    EXPECT_TRUE(is_null(cells.back().value));
   }
   EXPECT_THAT(extractor.misfits(), ElementsAre(0));
 }
@@ -182,7 +182,7 @@ TEST(Extractor, APayloadThatIsNotJsonFitsNoColumn) {
 }
 
 TEST(Extractor, UnusualValuesDoNotHideOthers) {
-  const std::string deep = std::string(100'000, '[') + std::string(100'000, ']');
+  const std::string deep = std::string(kNestingMax - 1, '[') + std::string(kNestingMax - 1, ']');
   for (const std::string& value :
        {deep, std::string(R"("\ud83d")"), std::string(1000, '9'), std::string("1e999")})
     EXPECT_THAT(values_of(longs_at({"/v", "/n"}), R"({"v":)" + value + R"(,"n":1})"),
@@ -204,6 +204,84 @@ TEST(Extractor, SurvivesDamagedPayloads) {
   for (std::size_t at = 0; at < payload.size(); ++at)
     for (const char* replacement : {"", "{", "}", "[", "]", ",", ":", "\"", "\\", " "})
       EXPECT_EQ(values_of(columns, std::string(payload).replace(at, 1, replacement)).front(), "misfit");
+}
+
+TEST(Extractor, ConvertsTheScalarsOfATree) {
+  expect_conversions({"v", "/v", ColumnType::int32},
+                     {{"-2147483648", "-2147483648"}, {"2147483648", "misfit"}});
+  expect_conversions({"v", "/v", ColumnType::float32}, {{"0.1", "0.1"}, {"1e39", "misfit"}});
+  expect_conversions({"v", "/v", ColumnType::binary},
+                     {{R"("aGk=")", "hi"}, {R"("aGk")", "misfit"}, {"1", "misfit"}});
+  expect_conversions({"v", "/v", ColumnType::date, 0, 0, EpochUnit::d},
+                     {{"20513", "20513"},
+                      {R"("1969-12-31")", "-1"},
+                      {R"("2026-03-01T00:00:00")", "misfit"},
+                      {R"("2026-02-30")", "misfit"}});
+  expect_conversions({"v", "/v", ColumnType::timestamp_ntz, 0, 0, EpochUnit::ms},
+                     {{"1", "1000"},
+                      {R"("1970-01-01 00:00:01")", "1000000"},
+                      {R"("1970-01-01T00:00:01Z")", "misfit"},
+                      {R"("1970-01-01")", "misfit"}});
+}
+
+TEST(Extractor, AnInferredColumnHoldsOnlyWhatItCanGiveBackExactly) {
+  const auto inferred = [](ColumnType type) {
+    return Column{.name = "v", .pointer = "/v", .type = type, .inferred = Inferred()};
+  };
+  expect_conversions(inferred(ColumnType::int64), {{"1.0", "1"}, {"9.5", "misfit"}, {R"("1")", "misfit"}});
+  expect_conversions(inferred(ColumnType::float64), {{"9007199254740992", "9007199254740992"},
+                                                     {"9007199254740993", "misfit"},
+                                                     {"0.30000000000000004", "0.30000000000000004"},
+                                                     {"0.10000000000000001", "0.1"},
+                                                     {"0.10000000000000002000001", "misfit"},
+                                                     {"1e-999", "misfit"}});
+  expect_conversions(inferred(ColumnType::timestamp), {{R"("1970-01-01T01:00:00.000001+01:00")", "1"},
+                                                       {R"("1970-01-01T00:00:00.0000001Z")", "misfit"}});
+}
+
+// Returns "leaf:definition/repetition=value" for each cell.
+std::vector<std::string> cells_of(std::string_view columns, BytesView payload) {
+  Extractor extractor(
+      parse_columns(fmt::format(R"({{"revision":1001,"lastId":200000,"columns":[{}]}})", columns)).value());
+  std::vector<LeafCell> row;
+  extractor.extract(payload, row);
+
+  const auto describe = []<class T>(const T& value) -> std::string {
+    if constexpr (std::is_same_v<T, std::monostate>) {
+      return "";
+    } else {
+      return fmt::format("={}", value);
+    }
+  };
+  std::vector<std::string> cells;
+  for (const auto& [leaf, definition, repetition, value] : row)
+    cells.push_back(fmt::format("{}:{}/{}{}", leaf, definition, repetition, std::visit(describe, value)));
+  return cells;
+}
+
+constexpr std::string_view kListOfStructs =
+    R"({"name":"items","pointer":"/items","type":"list","id":6,"fields":[
+         {"name":"element","pointer":"","type":"struct","id":7,"fields":[
+           {"name":"n","pointer":"/n","type":"long","id":8}]}]})";
+
+TEST(Extractor, LevelsSayWhereAPathEnds) {
+  EXPECT_THAT(cells_of(kListOfStructs, R"({"items":[{"n":1},{},null]})"),
+              ElementsAre("0:4/0=1", "0:3/1", "0:2/1", "1:0/0"));
+  EXPECT_THAT(cells_of(kListOfStructs, R"({"items":[]})"), ElementsAre("0:1/0", "1:0/0"));
+  EXPECT_THAT(cells_of(kListOfStructs, "{}"), ElementsAre("0:0/0", "1:0/0"));
+}
+
+TEST(Extractor, NamesEachPathWithAMisfitOnce) {
+  EXPECT_THAT(cells_of(kListOfStructs, R"({"items":[{"n":"x"},7,{"n":[]}]})"),
+              ElementsAre("0:3/0", "0:2/1", "0:3/1", "1:3/0=/items/*", "1:3/1=/items/*/n"));
+}
+
+TEST(Extractor, AMapHasEachKeyOnceWithItsLastValue) {
+  constexpr std::string_view kMap = R"({"name":"m","pointer":"","type":"map","id":6,"fields":[
+      {"name":"key","pointer":"","type":"string","id":7},{"name":"value","pointer":"","type":"long","id":8}]})";
+  EXPECT_THAT(cells_of(kMap, R"({"a":1,"b":null,"\u0061":3})"),
+              ElementsAre("0:2/0=a", "1:3/0=3", "0:2/1=b", "1:2/1", "2:0/0"));
+  EXPECT_THAT(cells_of(kMap, R"({"a":1,"\ud83d":2})"), ElementsAre("0:0/0", "1:0/0", "2:3/0="));
 }
 
 }  // namespace

@@ -48,7 +48,7 @@ TEST(Kind, WriterStringsNameFormatCodecAndGeneration) {
 
 TEST(Kind, WriterStringsNameTheProcessorAndTheLibraries) {
   std::string pattern = ".* \\([a-z0-9_]+";
-  for (const char* library : {"parquet", "protobuf", "simdjson", "snappy", "zlib", "zstd"})
+  for (const char* library : {"parquet", "protobuf", "snappy", "zlib", "zstd"})
     pattern += std::string(", ") + library + " [0-9][^,]+";
   for (const Kind& kind : kKinds)
     EXPECT_THAT(writer_string(kind, "1.2.3"), ::testing::MatchesRegex(pattern + "\\)"));

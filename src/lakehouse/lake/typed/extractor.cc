@@ -1,304 +1,305 @@
 #include "lake/typed/extractor.h"
 
-#include <simdjson.h>
-
 #include <algorithm>
-#include <charconv>
-#include <cmath>
-#include <limits>
-#include <new>
+#include <set>
 #include <utility>
 
-#include "base/invariant.h"
 #include "base/text.h"
-#include "base/time_units.h"
-#include "json/pointer.h"
-#include "json/reader.h"
-#include "lake/columns.h"
-#include "lake/typed/cell.h"
-#include "lake/typed/decimal.h"
+#include "lake/typed/conversion.h"
+#include "lake/typed/tree_edits.h"
 
 namespace queen::lake {
-namespace {
 
-std::optional<BytesView> text_of(const JsonValue& value, Bytes& storage) {
-  constexpr std::size_t kEscapeBytesMax = 6;
-  if (value.kind != JsonKind::string) return std::nullopt;
-  BytesView text = value.unquoted();
-  if (value.escaped) {
-    if (text.size() > kEscapeBytesMax * kStringValueBytesMax || !is_json(value.text)) return std::nullopt;
-    auto unescaped = string_of(value);
-    if (!unescaped) return std::nullopt;
-    storage = *std::move(unescaped);
-    text = storage;
-  }
-  if (text.size() > kStringValueBytesMax) return std::nullopt;
-  return text;
+std::size_t repeated_cells_max(std::size_t payload_bytes) {
+  constexpr std::size_t kPerRow = 16'384;
+  constexpr std::size_t kPerByteMax =
+      4;  // more would give a wide table so many row groups that its footers are huge
+  constexpr std::size_t kMax = 1 << 18;  // a row's cells are in memory together, outside the sink's budget
+  return std::min({kPerRow + payload_bytes, kPerByteMax * payload_bytes, kMax});
 }
 
-// Amounts and ids are often sent as strings, to keep them out of floating point.
-std::optional<BytesView> number_of(const JsonValue& value) {
-  if (value.kind == JsonKind::number) return value.text;
-  if (value.kind != JsonKind::string) return std::nullopt;
-  JsonValue inner;
-  const bool whole =
-      JsonScanner(value.unquoted()).value(inner) && inner.text.size() == value.unquoted().size();
-  if (!whole || inner.kind != JsonKind::number) return std::nullopt;
-  return inner.text;
+Extractor::Extractor(Columns columns, std::uint32_t first_leaf)
+    : columns_(std::move(columns)), first_leaf_(first_leaf), end_leaf_(first_leaf) {
+  root_.first_leaf = first_leaf;
+  compile_fields(root_, columns_);
+  root_.end_leaf = end_leaf_;
+  top_values_.resize(columns_.size());
+  if (!columns_.is_tree()) return;
+
+  ++end_leaf_;
+  misfits_.push_back(0);
+  for (std::size_t i = 0; i < columns_.size(); ++i)
+    if (columns_[i].pointer == kKeyPointer) key_fields_.push_back(i);
+  expects_key_ = columns_.automatic && std::ranges::count(columns_.overrides.ignored, kKeyPointer) == 0;
 }
 
-Cell to_boolean(const JsonValue& value) {
-  const BytesView text = value.kind == JsonKind::string ? value.unquoted() : value.text;
-  return text == "true" || text == "false" ? Cell(text == "true") : Cell();
-}
+void Extractor::compile_fields(Node& parent, std::span<const Column> fields) {
+  const ColumnType type = parent.column != nullptr ? parent.column->type : ColumnType::structure;
+  const bool repeats = type != ColumnType::structure;
+  parent.path_of_others = parent.path + "/?";
+  std::set<int> replaced;
+  for (const Column& column : fields)
+    if (column.replaces != 0) replaced.insert(column.replaces);
 
-Cell to_long(const JsonValue& value) {
-  using Limits = std::numeric_limits<std::int64_t>;
-  const auto text = number_of(value);
-  const auto number = text ? unscaled_of(*text, Limits::digits10 + 1, 0) : std::nullopt;
-  if (!number || *number < Limits::min() || *number > Limits::max()) return {};
-  return static_cast<std::int64_t>(*number);
-}
+  for (const Column& column : fields) {
+    // Each optional or repeated group on the way adds a level. Only the key of a map is required.
+    const bool is_key = type == ColumnType::map && parent.fields.empty();
+    const bool is_repeated = column.type == ColumnType::list || column.type == ColumnType::map;
+    Node node{
+        .column = &column,
+        .number = misfits_.size(),
+        .first_leaf = end_leaf_,
+        .definition = static_cast<std::int16_t>(parent.definition + (repeats ? 1 : 0) + (is_key ? 0 : 1)),
+        .repetition = static_cast<std::int16_t>(parent.repetition + (is_repeated ? 1 : 0)),
+        .path = parent.path + (repeats ? "/*" : column.pointer),
+        .is_replaced = parent.is_replaced || replaced.contains(column.id)};
+    misfits_.push_back(0);
 
-Cell to_double(const JsonValue& value) {
-  const auto text = number_of(value);
-  if (!text) return {};
-  double number = 0;
-  const auto parsed = std::from_chars(text->data(), text->data() + text->size(), number);
-  return parsed.ec == std::errc{} && std::isfinite(number) ? Cell(number) : Cell();
-}
-
-Cell to_text(const JsonValue& value, Bytes& storage) {
-  if (value.kind == JsonKind::number || value.kind == JsonKind::boolean)
-    return value.text.size() <= kStringValueBytesMax && is_json(value.text) ? Cell(value.text) : Cell();
-  const auto text = text_of(value, storage);
-  return text ? Cell(*text) : Cell();
-}
-
-// Rounds down to microseconds.
-std::optional<Int128> epoch_micros(BytesView number, EpochUnit unit) {
-  constexpr int kDigitsMax = 24;
-  constexpr Int128 kMicrosecondPs = 1'000'000;
-  const int scale = unit == EpochUnit::s ? 12 : unit == EpochUnit::ms ? 9 : unit == EpochUnit::us ? 6 : 3;
-  const auto value =
-      unscaled_of(number, kDigitsMax, unit == EpochUnit::d ? 0 : scale);  // days or picoseconds
-  if (!value) return std::nullopt;
-  if (unit == EpochUnit::d) return *value * kDayUs;
-  return *value / kMicrosecondPs - (*value % kMicrosecondPs < 0 ? 1 : 0);
-}
-
-std::optional<Int128> text_micros(const JsonValue& value, Bytes& storage) {
-  constexpr std::size_t kSecondsEnd = sizeof "2026-11-07T09:04:50" - 1;
-  const auto text = text_of(value, storage);
-  const std::size_t offset = text ? text->find_first_of("Zz+-", kSecondsEnd) : BytesView::npos;
-  // A time without an offset is not an instant, although parse_iso_micros() takes it for UTC.
-  if (offset == BytesView::npos) return std::nullopt;
-  // PostgreSQL leaves out the minutes of an offset, as ISO 8601 allows.
-  if (text->size() - offset == sizeof "+00" - 1) return parse_iso_micros(Bytes(*text) + ":00");
-  return parse_iso_micros(*text);
-}
-
-Cell to_timestamp(const JsonValue& value, EpochUnit unit, Bytes& storage) {
-  // The years 1 to 9999, outside which Python's readers fail.
-  constexpr std::int64_t kFirstUs = -719'162 * kDayUs, kEndUs = 2'932'897 * kDayUs;
-  const auto number = unit != EpochUnit::none ? number_of(value) : std::nullopt;
-  const auto us = number ? epoch_micros(*number, unit) : text_micros(value, storage);
-  return us && *us >= kFirstUs && *us < kEndUs ? Cell(static_cast<std::int64_t>(*us)) : Cell();
-}
-
-Cell to_decimal(const JsonValue& value, const Column& column, Bytes& storage) {
-  const auto number = number_of(value);
-  const auto unscaled = number ? unscaled_of(*number, column.precision, column.scale) : std::nullopt;
-  if (!unscaled) return {};
-  if (column.precision <= kInt32DigitsMax) return static_cast<std::int32_t>(*unscaled);
-  if (column.precision <= kInt64DigitsMax) return static_cast<std::int64_t>(*unscaled);
-  storage = to_big_endian(*unscaled, decimal_bytes(column.precision));
-  return BytesView(storage);
-}
-
-// Converts a JSON value to the type of a column (docs/formats/lake.md, "Typed columns").
-// `value` must be valid UTF-8, but its number or escapes may be malformed. Returns NULL if `value` does not
-// fit. The result borrows from `value` or from `storage`.
-[[gnu::flatten]] Cell convert(const JsonValue& value, const Column& column, Bytes& storage) {
-  switch (column.type) {
-    case ColumnType::boolean:
-      return to_boolean(value);
-    case ColumnType::int64:
-      return to_long(value);
-    case ColumnType::float64:
-      return to_double(value);
-    case ColumnType::string:
-      return to_text(value, storage);
-    case ColumnType::timestamp:
-      return to_timestamp(value, column.unit, storage);
-    case ColumnType::decimal:
-      break;
-  }
-  return to_decimal(value, column, storage);
-}
-
-namespace ondemand = simdjson::ondemand;
-
-// The pointers form a tree of reference tokens, whose depth bounds the recursion.
-struct PointerNode {
-  std::string token;
-  std::uint64_t head = 0;  // see head_of()
-  std::optional<std::size_t> array_index;
-  std::vector<PointerNode> children;
-  std::vector<std::size_t> columns_here, columns_below;
-};
-
-constexpr std::size_t kHeadBytes = sizeof(std::uint64_t);
-
-// Returns the first bytes of `key`, filled up with zeros. kHeadBytes must be readable, whatever its size.
-std::uint64_t head_of(std::string_view key) {
-  const auto word = load_le<std::uint64_t>(key.data());
-  return key.size() >= kHeadBytes ? word : word & ((1ULL << 8 * key.size()) - 1);
-}
-
-PointerNode node_for(const std::string& token) {
-  const std::string padded = token + std::string(kHeadBytes, '\0');
-  return {token, head_of(padded), array_index_of(token), {}, {}, {}};
-}
-
-PointerNode pointer_tree(const Columns& columns) {
-  PointerNode root;
-  for (std::size_t i = 0; i < columns.size(); ++i) {
-    const auto tokens = parse_json_pointer(columns[i].pointer);
-    INVARIANT(tokens.has_value(), "column {} was not validated", columns[i].name);
-    PointerNode* node = &root;
-    for (const std::string& token : *tokens) {
-      node->columns_below.push_back(i);
-      auto& children = node->children;
-      auto child = std::ranges::find(children, token, &PointerNode::token);
-      if (child == children.end()) child = children.insert(child, node_for(token));
-      node = &*child;
+    if (column.is_leaf()) {
+      ++end_leaf_;
+    } else {
+      compile_fields(node, column.fields);
     }
-    node->columns_here.push_back(i);
+    node.end_leaf = end_leaf_;
+    parent.fields.push_back(std::move(node));
   }
-  return root;
+  if (!repeats) compile_pointers(parent);
 }
 
-template <class Key, class Member>
-const PointerNode* child_of(const PointerNode& node, const Key& key, Member member) {
-  for (const PointerNode& child : node.children)
-    if (child.*member == key) return &child;
-  return nullptr;
-}
+void Extractor::compile_pointers(Node& parent) {
+  std::vector<std::string_view> pointers;
+  for (const Node& field : parent.fields) pointers.push_back(field.column->pointer);
 
-// `key` has no escapes and is followed by padding. Most keys are short, and need no call of memcmp.
-const PointerNode* child_of_plain(const PointerNode& node, std::string_view key) {
-  const std::uint64_t head = head_of(key);
-  for (const PointerNode& child : node.children)
-    if (child.head == head && child.token.size() == key.size() &&
-        (key.size() <= kHeadBytes || child.token == key))
-      return &child;
-  return nullptr;
-}
-
-// `key` is the text between the quotes of a key that has escapes.
-const PointerNode* child_of_escaped(const PointerNode& node, std::string_view key) {
-  JsonValue quoted;
-  if (!JsonScanner({key.data() - 1, key.size() + 2}).value(quoted)) return nullptr;
-  return child_of(node, string_of(quoted), &PointerNode::token);
-}
-
-}  // namespace
-
-// Locates values without converting them: simdjson rejects numbers and escapes that a push accepts.
-class Extractor::Finder {
- public:
-  explicit Finder(const Columns& columns) : root_(pointer_tree(columns)), tokens_(columns.size()) {}
-
-  // Returns false if the payload is too large or malformed. Only the structure that pointers enter is
-  // validated.
-  bool find(BytesView payload) {
-    if (payload.size() > kParsedPayloadBytesMax) return false;
-    if (padded_.size() < payload.size() + simdjson::SIMDJSON_PADDING)
-      padded_.resize(payload.size() + simdjson::SIMDJSON_PADDING);
-    payload.copy(padded_.data(), payload.size());
-    has_escapes_ = payload.find('\\') != BytesView::npos;
-    ondemand::document document;
-    const auto error = parser_.iterate(padded_.data(), payload.size(), padded_.size()).get(document);
-    if (error == simdjson::MEMALLOC) throw std::bad_alloc();  // the output must not depend on free memory
-    return !error && visit(root_, document);
+  for (Node& field : parent.fields) {
+    field.first_alias = pointers.size();
+    if (const auto& inferred = field.column->inferred)
+      pointers.insert(pointers.end(), inferred->aliases.begin(), inferred->aliases.end());
+    field.end_alias = pointers.size();
   }
 
-  // Returns `null` if the value is absent. An array is reported as an object, without its text.
-  JsonValue value(std::size_t column) const {
-    BytesView text = tokens_[column];
-    if (text.empty() || text.front() == 'n') return {};
-    if (text.front() == '{' || text.front() == '[') return {JsonKind::object, false, {}};
-    while (static_cast<unsigned char>(text.back()) <= ' ' && text.size() > 1) text.remove_suffix(1);
-    if (text.front() == '"')
-      return {JsonKind::string, has_escapes_ && text.find('\\') != BytesView::npos, text};
-    return {text.front() == 't' || text.front() == 'f' ? JsonKind::boolean : JsonKind::number, false, text};
+  for (const std::string_view path : columns_.overrides.ignored)
+    if (path.starts_with(parent.path) && path.rfind('/') == parent.path.size())
+      pointers.push_back(path.substr(parent.path.size()));
+  parent.pointers.emplace(pointers);
+}
+
+void Extractor::begin_row(std::vector<LeafCell>& row, std::size_t payload_bytes) {
+  row_ = &row;
+  arena_.clear();
+  misfit_paths_.clear();
+  has_unplaced_ = false;
+  cells_left_ = repeated_cells_max(payload_bytes);
+}
+
+void Extractor::extract(BytesView payload, std::vector<LeafCell>& row, BytesView key) {
+  if (leaves() == 0) return;
+  begin_row(row, payload.size() + key.size());
+  if (payload.empty()) {
+    std::ranges::fill(top_values_, JsonValue());
+  } else if (!find_top_values(payload)) {
+    if (columns_.automatic) ++misfits_.back();
+    return reject(row, key);
+  }
+  emit_row(key);
+}
+
+void Extractor::reject(std::vector<LeafCell>& row, BytesView key) {
+  begin_row(row, key.size());
+  std::ranges::fill(top_values_, JsonValue());
+  for (const Node& node : root_.fields)
+    if (!node.column->inferred) ++misfits_[node.number];
+  misfit_paths_.push_back(root_.path);
+  emit_row(key);
+}
+
+// Returns false if `payload` is too large or not JSON.
+bool Extractor::find_top_values(BytesView payload) {
+  if (payload.size() > kParsedPayloadBytesMax || !is_utf8(payload)) return false;
+  const bool has_envelope = columns_.is_tree() && value_envelope_.open(payload);
+  const BytesView document = has_envelope ? value_envelope_.content() : payload;
+  if (!root_.pointers->find(document)) return false;
+  for (std::size_t i = 0; i < top_values_.size(); ++i) top_values_[i] = value_of(root_, i);
+
+  if (columns_.automatic) {
+    JsonScanner scanner(document);
+    if (JsonValue other; scanner.peek() != '{' && scanner.value(other) && has_scalar(other))
+      report_unplaced(root_.path);
+    if (has_other_values(root_)) report_other_keys(root_);
   }
 
- private:
-  // `Value` is a document or a value. Inlining keeps it in registers.
-  template <class Value>
-  [[gnu::always_inline]] bool visit(const PointerNode& node, Value& value) {
-    BytesView token;
-    if (simdjson::simdjson_result<BytesView>(value.raw_json_token()).get(token)) return false;
-    for (const std::size_t column : node.columns_here) tokens_[column] = token;
-    // The last of duplicate keys wins, as a whole.
-    for (const std::size_t column : node.columns_below) tokens_[column] = {};
-    if (node.children.empty()) return true;
-    if (ondemand::object object; token.starts_with('{'))
-      return !value.get_object().get(object) && visit_fields(node, object);
-    if (ondemand::array array; token.starts_with('['))
-      return !value.get_array().get(array) && visit_elements(node, array);
-    return true;
+  // A declared pointer that leads to a value from outside the envelope keeps that meaning, which it has in a
+  // flat list.
+  const auto is_declared = [](const Column& column) { return !column.inferred; };
+  if (has_envelope && std::ranges::any_of(columns_, is_declared) && root_.pointers->find(payload))
+    for (std::size_t i = 0; i < top_values_.size(); ++i)
+      if (is_declared(columns_[i]) && !root_.pointers->value(i).is_null())
+        top_values_[i] = root_.pointers->value(i);
+  return true;
+}
+
+void Extractor::find_key(BytesView key) {
+  JsonValue value;
+  const bool is_text = is_utf8(key);
+  JsonScanner scanner(is_text && key_envelope_.open(key) ? key_envelope_.content() : key);
+  if (!is_text || !scanner.value(value) || !scanner.done()) {
+    for (const std::size_t field : key_fields_) ++misfits_[root_.fields[field].number];
+    if (!key_fields_.empty()) name_misfit(kKeyPointer);
+    return;
   }
 
-  bool visit_fields(const PointerNode& node, ondemand::object& object) {
-    for (auto next : object) {
-      if (next.error()) return false;
-      ondemand::field& field = next.value_unsafe();
-      const std::string_view key = field.escaped_key();
-      const bool escaped = has_escapes_ && key.find('\\') != std::string_view::npos;
-      const PointerNode* child = escaped ? child_of_escaped(node, key) : child_of_plain(node, key);
-      if (child != nullptr && !visit(*child, field.value())) return false;
+  for (const std::size_t field : key_fields_) top_values_[field] = value;
+  if (key_fields_.empty() && ignored_.has_wanted_scalar(value, std::string(kKeyPointer)))
+    report_unplaced(kKeyPointer);
+}
+
+// Returns the value under the pointer or an alias of a field. If there are several, only the first has a
+// place.
+JsonValue Extractor::value_of(const Node& parent, std::size_t field) {
+  JsonValue value = parent.pointers->value(field);
+  for (std::size_t alias = parent.fields[field].first_alias; alias < parent.fields[field].end_alias;
+       ++alias) {
+    const JsonValue& other = parent.pointers->value(alias);
+    if (value.is_null()) {
+      value = other;
+    } else if (!other.is_null()) {
+      report_other_keys(parent);
     }
-    return true;
+  }
+  return value;
+}
+
+void Extractor::name_misfit(std::string_view path) {
+  if (misfit_paths_.empty() || misfit_paths_.back() != path) misfit_paths_.push_back(path);
+}
+
+void Extractor::report_unplaced(std::string_view path) {
+  name_misfit(path);
+  if (!std::exchange(has_unplaced_, true)) ++misfits_.back();
+}
+
+// Requires that the pointers of the struct `node` have been looked up.
+bool Extractor::has_other_values(const Node& node) const {
+  return node.pointers->has_other_member([&](std::string_view key, const JsonValue& value) {
+    return ignored_.has_wanted_scalar(value, node.path + pointer_to(key));
+  });
+}
+
+// The keys that a replaced struct lacks are in its successor. As misfits of the struct, they make maintenance
+// rewrite the object once the struct is gone.
+void Extractor::report_other_keys(const Node& node) {
+  if (!node.is_replaced) return report_unplaced(node.path_of_others);
+  name_misfit(node.path_of_others);
+  ++misfits_[node.number];
+}
+
+void Extractor::emit_row(BytesView key) {
+  if (!key.empty() && (expects_key_ || !key_fields_.empty())) find_key(key);
+  for (std::size_t i = 0; i < top_values_.size(); ++i) emit(root_.fields[i], top_values_[i], 0);
+  emit_misfits();
+}
+
+void Extractor::emit(Node& node, const JsonValue& value, std::int16_t repetition) {
+  if (value.is_null()) return emit_nulls(node, node.definition - 1, repetition);
+
+  const ColumnType type = node.column->type;
+  if (node.column->is_leaf()) {
+    const Cell cell = convert(value, *node.column, arena_);
+    if (!is_null(cell))
+      return row_->push_back(
+          {.leaf = node.first_leaf, .definition = node.definition, .repetition = repetition, .value = cell});
+  } else if (type == ColumnType::structure && value.kind == JsonKind::object) {
+    node.pointers->find(value.text);
+    if (node.column->inferred && has_other_values(node)) report_other_keys(node);
+    for (std::size_t i = 0; i < node.fields.size(); ++i) emit(node.fields[i], value_of(node, i), repetition);
+    return;
+  } else {
+    const std::size_t before = row_->size();
+    if (type == ColumnType::list && value.kind == JsonKind::array && emit_elements(node, value, repetition))
+      return;
+    if (type == ColumnType::map && value.kind == JsonKind::object && emit_entries(node, value, repetition))
+      return;
+    row_->resize(before);
   }
 
-  bool visit_elements(const PointerNode& node, ondemand::array& array) {
-    std::size_t index = 0;
-    for (auto next : array) {
-      if (next.error()) return false;
-      const PointerNode* child = child_of(node, index++, &PointerNode::array_index);
-      if (child != nullptr && !visit(*child, next.value_unsafe())) return false;
-    }
-    return true;
+  ++misfits_[node.number];
+  name_misfit(node.path);
+  emit_nulls(node, node.definition - 1, repetition);
+}
+
+// Pays for an element of a list or a map after the first, which has no more cells than a NULL. What a failed
+// list has paid is not given back, so that the work for a row is bounded as well.
+bool Extractor::take_cells(const Node& node) {
+  const std::size_t cells = node.end_leaf - node.first_leaf;
+  if (cells > cells_left_) {
+    cells_left_ = 0;
+    return false;
+  }
+  cells_left_ -= cells;
+  return true;
+}
+
+// Returns false if the list has too many cells.
+bool Extractor::emit_elements(Node& node, const JsonValue& value, std::int16_t repetition) {
+  JsonScanner scanner(value.text);
+  scanner.enter_array();
+  bool empty = true;
+  for (JsonValue element; scanner.next_element() && scanner.value(element); empty = false) {
+    if (!empty && !take_cells(node)) return false;
+    emit(node.fields.front(), element, empty ? repetition : node.repetition);
   }
 
-  const PointerNode root_;
-  ondemand::parser parser_;
-  Bytes padded_;
-  bool has_escapes_ = false;
-  std::vector<BytesView> tokens_;  // per column, with trailing whitespace; empty if absent
-};
+  if (empty) emit_nulls(node, node.definition, repetition);
+  return true;
+}
 
-Extractor::Extractor(Columns columns)
-    : columns_(std::move(columns)),
-      finder_(std::make_unique<Finder>(columns_)),
-      storage_(columns_.size()),
-      misfits_(columns_.size()) {}
-
-Extractor::~Extractor() = default;
-
-void Extractor::extract(BytesView payload, std::span<Cell> cells) {
-  if (columns_.empty() || payload.empty()) return std::fill(cells.begin(), cells.end(), Cell());
-  const bool parsed = finder_->find(payload);
-  for (std::size_t i = 0; i < columns_.size(); ++i) {
-    const JsonValue value = parsed ? finder_->value(i) : JsonValue();
-    // Assigning would copy the result while its stores are still pending, which stalls the processor.
-    new (&cells[i]) Cell(convert(value, columns_[i], storage_[i]));
-    const bool plain_null = parsed && value.is_null();
-    if (is_null(cells[i]) && !plain_null) ++misfits_[i];
+// Returns false if the map has too many cells, or a key that is not Unicode text.
+bool Extractor::emit_entries(Node& node, const JsonValue& value, std::int16_t repetition) {
+  // Readers reject a map with a duplicate key, so the last value replaces the earlier ones.
+  std::vector<std::pair<BytesView, JsonValue>> entries;
+  boost::unordered_flat_map<BytesView, std::size_t, KeyHash> entry_of;
+  JsonScanner scanner(value.text);
+  scanner.enter_object();
+  for (JsonValue key, member; scanner.next_field(key) && scanner.value(member);) {
+    const auto text = view_of(key, arena_);
+    if (!text || (!entries.empty() && !take_cells(node))) return false;
+    const auto [at, is_new] = entry_of.try_emplace(*text, entries.size());
+    if (is_new) entries.emplace_back(*text, member);
+    entries[at->second].second = member;
   }
+
+  const Node& keys = node.fields.front();
+  for (const auto& [key, member] : entries) {
+    const std::int16_t level = std::exchange(repetition, node.repetition);
+    row_->push_back(
+        {.leaf = keys.first_leaf, .definition = keys.definition, .repetition = level, .value = key});
+    emit(node.fields.back(), member, level);
+  }
+  if (entries.empty()) emit_nulls(node, node.definition, repetition);
+  return true;
+}
+
+void Extractor::emit_nulls(const Node& node, int definition, std::int16_t repetition) {
+  for (std::uint32_t leaf = node.first_leaf; leaf < node.end_leaf; ++leaf)
+    row_->push_back({.leaf = leaf,
+                     .definition = static_cast<std::int16_t>(definition),
+                     .repetition = repetition,
+                     .value = {}});
+}
+
+void Extractor::emit_misfits() {
+  if (!columns_.is_tree()) return;
+  const std::uint32_t leaf = root_.end_leaf;
+  if (misfit_paths_.empty()) return row_->push_back({.leaf = leaf, .value = {}});
+
+  std::ranges::sort(misfit_paths_);
+  misfit_paths_.erase(std::ranges::unique(misfit_paths_).begin(), misfit_paths_.end());
+  constexpr std::int16_t kElementPresent = 3;
+  std::int16_t repetition = 0;
+  for (const std::string_view path : misfit_paths_)
+    row_->push_back({.leaf = leaf,
+                     .definition = kElementPresent,
+                     .repetition = std::exchange(repetition, 1),
+                     .value = path});
 }
 
 }  // namespace queen::lake

@@ -1,39 +1,122 @@
-// Finds the values of all typed columns in one pass over a payload, with simdjson's On-Demand parser.
+// Turns a payload into the cells of its typed columns. Windows, merges and the check of an object all use
+// this, and the result depends only on the payload, the key and the columns.
+//
+// Parquet stores each leaf of a tree as a column of its own, and a leaf inside a list has a cell for each
+// element. Where a path ends early, the leaves below it get a NULL whose definition level says how far it
+// went:
+//
+//   {"items":[{"sku":"a"},{},null]}      items.element.sku:  "a"   NULL  NULL
+//                                        definition          4     3     2
+//                                        repetition          0     1     1
+//
+// A value that its column cannot hold is a *misfit*. It is NULL and counted, and with a tree the row's
+// `_misfits` names it: by its JSON pointer with `*` for positions in lists and keys of maps, or by that of
+// its object and `/?` if it has no column. So a NULL that `_misfits` does not explain was absent or empty in
+// the payload.
 #pragma once
 
 #include <cstdint>
-#include <memory>
-#include <span>
+#include <optional>
+#include <string>
 #include <vector>
 
 #include "lake/columns.h"
+#include "lake/connect_envelope.h"
 #include "lake/typed/cell.h"
+#include "lake/typed/ignored_paths.h"
+#include "lake/typed/pointer_set.h"
 
 namespace queen::lake {
 
-// A larger payload fits no column. Parsing can take five times the size of the payload.
+// A larger payload fits no column.
 inline constexpr std::size_t kParsedPayloadBytesMax = 16 << 20;
+
+// Returns how many cells the lists and maps of a payload may have beyond their first elements. An empty
+// object in a list takes three bytes, and a cell for each leaf. The list that exceeds the limit is a misfit,
+// and so are the later ones.
+std::size_t repeated_cells_max(std::size_t payload_bytes);
+
+// Returns the text from which the column of a message's key is taken: the JSON that was decoded from the key,
+// or else the key itself if it begins like an object. Any other key gives a text that is not JSON.
+inline BytesView key_document(std::optional<BytesView> key, BytesView decoded_key) {
+  if (!decoded_key.empty() || !key || key->empty()) return decoded_key;
+  return key->starts_with('{') ? *key : "?";
+}
 
 // Not thread-safe.
 class Extractor {
  public:
-  // Requires validate_columns(columns).
-  explicit Extractor(Columns columns);
-  ~Extractor();
+  // Requires validate_columns(columns). The leaves are numbered from `first_leaf` on.
+  explicit Extractor(Columns columns, std::uint32_t first_leaf = 0);
+  Extractor(const Extractor&) = delete;
+  Extractor& operator=(const Extractor&) = delete;
 
-  // Sets one cell per column. `payload` is the untrusted text of the payload column, or empty for NULL.
-  // The cells borrow from this object until the next call. Throws std::bad_alloc.
-  void extract(BytesView payload, std::span<Cell> cells);
+  // How many leaves the columns have, with `_misfits`.
+  std::uint32_t leaves() const { return end_leaf_ - first_leaf_; }
+  // Appends at least one cell for each leaf to `row`; those of one leaf are in order. `payload` is the
+  // untrusted text of the payload column, or empty for NULL. The cells borrow from it and, until the next
+  // call, from this object. `key` is that of key_document().
+  void extract(BytesView payload, std::vector<LeafCell>& row, BytesView key = {});
+  // Like extract(), for a value that is not JSON, and so fits no column.
+  void reject(std::vector<LeafCell>& row, BytesView key = {});
   // See RecordWriter::misfits().
   const std::vector<std::uint64_t>& misfits() const { return misfits_; }
 
  private:
-  class Finder;
+  struct Node {
+    const Column* column = nullptr;
+    std::size_t number = 0;  // its position in each_column()
+    std::uint32_t first_leaf = 0, end_leaf = 0;
+    std::int16_t definition = 0;  // the level at which its value is present
+    std::int16_t repetition = 0;  // of a list or a map: the level at which a further element begins
+    std::string path;             // as `_misfits` names it
+    std::string path_of_others = {};
+    bool is_replaced = false;  // it or a column around it has a successor
+    std::vector<Node> fields = {};
+    // Of a struct: the pointers of its fields, then their aliases, and then the keys that are ignored.
+    std::optional<PointerSet> pointers = {};
+    std::size_t first_alias = 0, end_alias = 0;  // among the pointers of the struct around it
+  };
+
+  void compile_fields(Node& parent, std::span<const Column> fields);
+  void compile_pointers(Node& parent);
+
+  bool find_top_values(BytesView payload);
+  void find_key(BytesView key);
+  JsonValue value_of(const Node& parent, std::size_t field);
+  void name_misfit(std::string_view path);
+  void report_unplaced(std::string_view path);
+  bool has_other_values(const Node& node) const;
+  void report_other_keys(const Node& node);
+
+  // Each of these emits the cells of `node`. The first cell of each leaf gets the level `repetition`.
+  void emit(Node& node, const JsonValue& value, std::int16_t repetition);
+  void emit_row(BytesView key);
+  bool emit_elements(Node& node, const JsonValue& value, std::int16_t repetition);
+  bool emit_entries(Node& node, const JsonValue& value, std::int16_t repetition);
+  void emit_nulls(const Node& node, int definition, std::int16_t repetition);
+  void emit_misfits();
+  void begin_row(std::vector<LeafCell>& row, std::size_t payload_bytes);
+  bool take_cells(const Node& node);
 
   const Columns columns_;
-  const std::unique_ptr<Finder> finder_;
-  std::vector<Bytes> storage_;
+  const IgnoredPaths ignored_{columns_.overrides.ignored};
+  const std::uint32_t first_leaf_;
+  std::uint32_t end_leaf_;
+  Node root_;
   std::vector<std::uint64_t> misfits_;
+  // The positions of the column for the message's key, and of its successors.
+  std::vector<std::size_t> key_fields_;
+  bool expects_key_ = false;  // a key without a column is a misfit
+  ConnectEnvelope value_envelope_, key_envelope_;
+
+  // The state of the current row.
+  std::vector<LeafCell>* row_ = nullptr;
+  std::vector<JsonValue> top_values_;  // for the fields of `root_`
+  bool has_unplaced_ = false;
+  StringArena arena_;
+  std::size_t cells_left_ = 0;
+  std::vector<std::string_view> misfit_paths_;
 };
 
 }  // namespace queen::lake

@@ -2,14 +2,35 @@
 
 use std::collections::HashMap;
 
-use apache_avro::schema::{InnerDecimalSchema, Name, Schema, UuidSchema};
+use apache_avro::schema::{
+    InnerDecimalSchema, Name, RecordField, RecordSchema, Schema, UuidSchema,
+};
 use serde_json::{json, Value as Json};
 
 use crate::Result;
 
+const WRAPPER_NAME: &str = "_queen_connect_";
 const NAME_BYTES_MAX: usize = 512;
 /// The library copies a type once for each record around it.
 const DEPTH_SUM_MAX: usize = 250_000;
+
+/// The library drops the attributes of a primitive type. A record with one field has the same encoding, so
+/// such a record carries Kafka Connect's name for the type through it. `number` must be unique.
+fn wrap_connect_type(primitive: &Json, name: String, number: usize) -> Json {
+    let field = json!({"name": "value", "type": primitive});
+    json!({"type": "record", "name": format!("{WRAPPER_NAME}{number}"), "doc": name, "fields": [field]})
+}
+
+fn is_connect_type(record: &RecordSchema) -> bool {
+    record.doc.is_some()
+        && record.fields.len() == 1
+        && record.name.to_string().contains(WRAPPER_NAME)
+}
+
+fn aliases_of(field: &RecordField) -> Vec<String> {
+    let list = field.doc.as_deref().unwrap_or("[]");
+    serde_json::from_str(list).unwrap_or_default()
+}
 
 /// Removes what decoding does not need. The library would copy a type for each alias, and evaluate defaults.
 fn reduce(json: &mut Json, key: &str, depth: usize, depth_sum: &mut usize) -> Result<()> {
@@ -31,14 +52,26 @@ fn reduce(json: &mut Json, key: &str, depth: usize, depth_sum: &mut usize) -> Re
             }
         }
         Json::Object(attributes) => {
+            let aliases = attributes.remove("aliases").filter(|_| key == "fields");
+            let connect_name = attributes.remove("connect.name");
             attributes.retain(|key, _| {
                 let key = key.as_str();
                 matches!(key, "type" | "name" | "namespace" | "size")
                     || matches!(key, "fields" | "symbols" | "items" | "values")
                     || matches!(key, "logicalType" | "precision" | "scale")
             });
-            for (key, value) in attributes {
+            for (key, value) in attributes.iter_mut() {
                 reduce(value, key, depth + 1, depth_sum)?;
+            }
+
+            // The library would reject a schema for an odd alias, but keeps any documentation.
+            if let Some(aliases) = aliases {
+                attributes.insert("doc".into(), aliases.to_string().into());
+            }
+            let kind = attributes.get("type").and_then(Json::as_str);
+            let is_plain = attributes.len() == 1 && matches!(kind, Some("int" | "long" | "string"));
+            if let Some(Json::String(name)) = connect_name.filter(|_| is_plain) {
+                *json = wrap_connect_type(json, name, *depth_sum);
             }
         }
         _ => {}
@@ -74,7 +107,8 @@ impl<'a> Table<'a> {
         Ok(match schema {
             Schema::Null => plain("null"),
             Schema::Boolean => plain("boolean"),
-            Schema::Int | Schema::Long => plain("integer"),
+            Schema::Int => json!({"kind": "integer", "narrow": true}),
+            Schema::Long => plain("integer"),
             Schema::Float => plain("float32"),
             Schema::Double => plain("float64"),
             Schema::String | Schema::Uuid(UuidSchema::String) => plain("string"),
@@ -106,10 +140,17 @@ impl<'a> Table<'a> {
             Schema::Union(union) => {
                 json!({"kind": "choice", "children": self.add_all(union.variants().iter())?})
             }
+            Schema::Record(record) if is_connect_type(record) => {
+                let mut row = self.row(&record.fields[0].schema)?;
+                row["name"] = json!(record.doc);
+                row
+            }
             Schema::Record(record) => {
+                let name = record.name.to_string();
+                let aliases: Vec<_> = record.fields.iter().map(aliases_of).collect();
                 let names: Vec<_> = record.fields.iter().map(|field| &field.name).collect();
                 let children = self.add_all(record.fields.iter().map(|field| &field.schema))?;
-                json!({"kind": "record", "names": names, "children": children})
+                json!({"kind": "record", "name": name, "names": names, "aliases": aliases, "children": children})
             }
             Schema::Ref { .. } => unreachable!("add() resolves references"),
         })

@@ -1,0 +1,303 @@
+#include "lake/writer_schema.h"
+
+#include <algorithm>
+#include <set>
+
+#include "lake/typed/conversion.h"
+#include "lake/typed/tree_edits.h"
+
+namespace queen::lake {
+namespace {
+
+bool is_floating(const Column& column) {
+  return column.type == ColumnType::float32 || column.type == ColumnType::float64;
+}
+
+bool is_integer(const Column& column) {
+  return column.type == ColumnType::int32 || column.type == ColumnType::int64;
+}
+
+// Requires an integer or a decimal.
+int whole_digits(const Column& column) {
+  if (column.type == ColumnType::decimal) return column.precision - column.scale;
+  return column.type == ColumnType::int32 ? 10 : 19;
+}
+
+// Returns the type that holds the values of two leaves, if there is one. It is text only if one of them is.
+std::optional<Column> common_type(const Column& have, const Column& wanted) {
+  using enum ColumnType;
+  if (have.type == json || (have.type == string && wanted.type != json)) return schema_leaf(have.type);
+  // A binary column could not tell a text such as "Oslo" from base64, and would store wrong bytes.
+  if (have.type == binary && wanted.type == string) return schema_leaf(string);
+  if (have.type == wanted.type && have.type != decimal) return schema_leaf(have.type);
+  if (is_integer(have) && is_integer(wanted)) return schema_leaf(int64);
+
+  const auto both = [&](auto is_one) { return is_one(have) && is_one(wanted); };
+  if (both([](const Column& one) { return is_integer(one) || is_floating(one); }))
+    return schema_leaf(float64);
+  if (!both([](const Column& one) { return is_integer(one) || one.type == decimal; })) return std::nullopt;
+
+  const int scale = std::max(have.scale, wanted.scale);
+  const int precision = std::max(whole_digits(have), whole_digits(wanted)) + scale;
+  return precision <= kDecimalDigitsMax ? std::optional(schema_decimal(precision, scale)) : std::nullopt;
+}
+
+class SchemaAdoption {
+ public:
+  SchemaAdoption(Columns& tree, std::size_t& leaves_left, Successors successors)
+      : tree_(tree), leaves_left_(leaves_left), successors_(successors) {}
+
+  // `depth` is that of the fields; the top-level ones have 1.
+  void adopt_fields(std::vector<Column>& fields, std::span<const Column> wanted, int depth) {
+    Pointers own;
+    for (const Column& field : wanted) own.insert(field.pointer);
+    ChainsByPointer chains = chains_by_pointer(fields);
+    const ChainsByTag tags = chains_by_tag(fields);
+
+    for (const Column& field : wanted) {
+      if (field.pointer.size() > kPointerBytesMax) continue;
+      auto first = find_by_pointer(fields, chains, field, own);
+      if (!first) first = rename_former_field(fields, former_chains(field, chains, tags), field, own, depth);
+      if (first) {
+        adopt_field(fields, *first, field, depth);
+      } else if (auto added = admit(field, depth)) {
+        first = fields.size();
+        added->name = name_for(field.name.empty() ? key_of(field) : field.name, fields, depth == 1);
+        give_new_ids(fields.emplace_back(*std::move(added)), tree_);
+      } else {
+        continue;
+      }
+
+      chains[field.pointer] = *first;
+      for (const std::string& alias : field.inferred->aliases)
+        if (!own.contains(alias) && !chains.contains(alias) && add_alias(fields, *first, alias))
+          chains[alias] = *first;
+    }
+  }
+
+ private:
+  using Pointers = std::set<std::string_view>;
+  using ChainsByTag = std::map<std::string, std::size_t>;
+
+  // Of the chains with one tag, the newest counts.
+  static ChainsByTag chains_by_tag(std::span<const Column> fields) {
+    ChainsByTag chains;
+    for (std::size_t i = 0; i < fields.size(); ++i)
+      if (fields[i].replaces == 0 && fields[i].inferred && !fields[i].inferred->tag.empty())
+        chains[fields[i].inferred->tag] = i;
+    return chains;
+  }
+
+  // Returns the chains that may hold `wanted` under another name.
+  static std::set<std::size_t> former_chains(const Column& wanted, const ChainsByPointer& chains,
+                                             const ChainsByTag& tags) {
+    std::set<std::size_t> former;
+    if (const auto found = tags.find(wanted.inferred->tag); found != tags.end()) former.insert(found->second);
+    for (const std::string& alias : wanted.inferred->aliases)
+      if (const auto found = chains.find(alias); found != chains.end()) former.insert(found->second);
+    return former;
+  }
+
+  // If a schema has a field's former name again beside its new one, the former name is another field now. The
+  // values under that name then belong to the new field, so older objects must follow.
+  std::optional<std::size_t> find_by_pointer(std::vector<Column>& fields, const ChainsByPointer& chains,
+                                             const Column& wanted, const Pointers& own) {
+    const auto found = chains.find(wanted.pointer);
+    if (found == chains.end()) return std::nullopt;
+    const std::string& pointer = fields[found->second].pointer;
+    if (pointer == wanted.pointer || !own.contains(pointer)) return found->second;
+
+    each_in_chain(fields, found->second, [&](Column& column) {
+      if (column.inferred) std::erase(column.inferred->aliases, wanted.pointer);
+    });
+    tree_.fill_before = tree_.revision;
+    return std::nullopt;
+  }
+
+  static std::optional<std::size_t> rename_former_field(std::vector<Column>& fields,
+                                                        const std::set<std::size_t>& candidates,
+                                                        const Column& wanted, const Pointers& own,
+                                                        int depth) {
+    const Inferred& names = *wanted.inferred;
+    const auto is_own = [&own](const std::string& pointer) { return own.contains(pointer); };
+    for (const std::size_t first : candidates) {
+      const Column& column = fields[first];
+      if (!column.inferred) continue;
+      const bool is_named = (!names.tag.empty() && column.inferred->tag == names.tag) ||
+                            std::ranges::count(names.aliases, column.pointer) > 0;
+      if (!is_named || is_own(column.pointer) || std::ranges::any_of(column.inferred->aliases, is_own))
+        continue;
+
+      const Column& last = fields[chain_end(fields, first)];
+      const bool holds = last.has_type_from(TypeSource::declaration) ||
+                         (last.is_leaf() && wanted.is_leaf() ? common_type(last, wanted).has_value()
+                                                             : last.type == wanted.type);
+      if (!last.inferred || !holds || !add_alias(fields, first, std::string(column.pointer))) continue;
+
+      fields[first].name.clear();
+      fields[first].name = name_for(key_of(wanted), fields, depth == 1);
+      each_in_chain(fields, first, [&](Column& one) { one.pointer = wanted.pointer; });
+      return first;
+    }
+    return std::nullopt;
+  }
+
+  static bool add_alias(std::vector<Column>& fields, std::size_t first, const std::string& alias) {
+    const auto& inferred = fields[first].inferred;
+    if (!inferred || inferred->aliases.size() == kAliasesMax || alias.size() > kPointerBytesMax) return false;
+    each_in_chain(fields, first, [&](Column& column) {
+      if (column.inferred) column.inferred->aliases.push_back(alias);
+    });
+    return true;
+  }
+
+  void adopt_field(std::vector<Column>& fields, std::size_t first, const Column& wanted, int depth) {
+    Column& last = fields[chain_end(fields, first)];
+    auto successor = adopt(last, wanted, depth);
+    if (!successor) return;
+
+    if (last.since == tree_.revision) {  // no object has the column yet
+      successor->name = last.name;
+      successor->replaces = last.replaces;
+      give_new_ids(last = *std::move(successor), tree_);
+    } else if (successors_ == Successors::yes) {
+      give_new_ids(*successor, tree_);
+      add_successor(fields, first, *std::move(successor), depth == 1);
+    }
+  }
+
+  // Changes `have` in place as far as that is possible. Returns what must replace it otherwise.
+  std::optional<Column> adopt(Column& have, const Column& wanted, int depth) {
+    if (!have.inferred || have.has_type_from(TypeSource::declaration)) return std::nullopt;
+    if (have.is_leaf()) return wanted.is_leaf() ? adopt_leaf(have, wanted) : std::nullopt;
+    if (have.type != wanted.type) return std::nullopt;
+    if (have.type == ColumnType::structure) {
+      adopt_fields(have.fields, wanted.fields, depth + 1);
+      return std::nullopt;
+    }
+
+    auto contents = adopt(have.fields.back(), wanted.fields.back(), depth + 1);
+    if (!contents) return std::nullopt;
+    Column copy = have;
+    copy.fields.back() = *std::move(contents);
+    return copy;
+  }
+
+  static std::optional<Column> adopt_leaf(Column& have, const Column& wanted) {
+    const auto type = common_type(have, wanted);
+    if (!type || type_name(*type) == type_name(have)) return std::nullopt;
+
+    Column wider = have;
+    wider.type = type->type;
+    wider.precision = type->precision;
+    wider.scale = type->scale;
+    wider.inferred->source = TypeSource::schema;
+    if (is_floating(wider) && !have.inferred->held.within(kinds_held_by(wider))) return std::nullopt;
+
+    // Iceberg would read a `float` as a `double` too, but then 1.1 reads as 1.100000023841858.
+    if (!can_promote(have, wider) || is_floating(have)) return wider;
+    have = std::move(wider);
+    return std::nullopt;
+  }
+
+  // Returns as much of `wanted` as the limits allow, with names for its fields.
+  std::optional<Column> admit(const Column& wanted, int depth) {
+    const bool is_leaf = wanted.is_leaf() || depth >= kNestingDepthMax;
+    if (leaves_left_ == 0) return std::nullopt;
+    Column column{.name = wanted.name,
+                  .pointer = wanted.pointer,
+                  .type = is_leaf && !wanted.is_leaf() ? ColumnType::json : wanted.type,
+                  .precision = wanted.precision,
+                  .scale = wanted.scale,
+                  .inferred = Inferred{.source = TypeSource::schema, .tag = wanted.inferred->tag}};
+
+    if (is_leaf) {
+      --leaves_left_;
+    } else if (wanted.type == ColumnType::structure) {
+      adopt_fields(column.fields, wanted.fields, depth + 1);
+    } else if (auto contents = admit(wanted.fields.back(), depth + 1)) {
+      if (wanted.type == ColumnType::map) column.fields.push_back(wanted.fields.front());
+      column.fields.push_back(*std::move(contents));
+    }
+    return is_leaf || !column.fields.empty() ? std::optional(std::move(column)) : std::nullopt;
+  }
+
+  Columns& tree_;
+  std::size_t& leaves_left_;
+  const Successors successors_;
+};
+
+}  // namespace
+
+Column schema_leaf(ColumnType type) {
+  return {.name = "", .pointer = "", .type = type, .inferred = Inferred{.source = TypeSource::schema}};
+}
+
+Column schema_decimal(std::int64_t precision, std::int64_t scale) {
+  if (precision < 1 || precision > kDecimalDigitsMax || scale < 0 || scale > precision)
+    return schema_leaf(ColumnType::string);
+  Column column = schema_leaf(ColumnType::decimal);
+  column.precision = static_cast<int>(precision);
+  column.scale = static_cast<int>(scale);
+  return column;
+}
+
+Column schema_list(Column element) {
+  Column list = schema_leaf(ColumnType::list);
+  list.fields.emplace_back(std::move(element)).name = "element";
+  return list;
+}
+
+Column schema_map(Column value) {
+  Column map = schema_leaf(ColumnType::map);
+  map.fields.push_back({.name = "key", .pointer = ""});
+  map.fields.emplace_back(std::move(value)).name = "value";
+  return map;
+}
+
+Column schema_struct(std::vector<Column> fields) {
+  Column column = schema_leaf(fields.empty() ? ColumnType::json : ColumnType::structure);
+  column.fields = std::move(fields);
+  return column;
+}
+
+Column schema_field(std::string_view key, Column type, std::span<const std::string> aliases) {
+  type.pointer = pointer_to(key);
+  for (const std::string& alias : aliases.first(std::min(aliases.size(), kAliasesMax)))
+    type.inferred->aliases.push_back(pointer_to(alias));
+  return type;
+}
+
+Column schema_union(Column one, const Column& other) {
+  if (one.type == other.type && one.type == ColumnType::structure) {
+    const ChainsByPointer known = chains_by_pointer(one.fields);
+    for (const Column& field : other.fields) {
+      const auto same = known.find(field.pointer);
+      if (same == known.end() || one.fields[same->second].pointer != field.pointer) {
+        one.fields.push_back(field);
+      } else {
+        one.fields[same->second] = schema_union(std::move(one.fields[same->second]), field);
+      }
+    }
+    return one;
+  }
+  if (one.type == other.type && !one.is_leaf()) {
+    one.fields.back() = schema_union(std::move(one.fields.back()), other.fields.back());
+    return one;
+  }
+
+  const bool are_scalars = one.type < ColumnType::json && other.type < ColumnType::json;
+  const Column type = are_scalars ? common_type(one, other).value_or(schema_leaf(ColumnType::string))
+                                  : schema_leaf(ColumnType::json);
+  one.type = type.type;
+  one.precision = type.precision;
+  one.scale = type.scale;
+  one.fields.clear();
+  return one;
+}
+
+void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors) {
+  SchemaAdoption(tree, leaves_left, successors).adopt_fields(tree, schema.fields, 1);
+}
+
+}  // namespace queen::lake
