@@ -3,6 +3,7 @@ queen_add_module(lake
   columns_json.cc
   connect_envelope.cc
   declarations.cc
+  inference.cc
   kind.cc
   logical_values.cc
   record_reader.cc
@@ -16,6 +17,7 @@ queen_add_module(lake
   typed/extractor.cc
   typed/ignored_paths.cc
   typed/pointer_set.cc
+  typed/survey.cc
   typed/tree_edits.cc
   parquet/bounds.cc
   parquet/footer.cc
@@ -39,13 +41,16 @@ if(BUILD_TESTING)
   queen_add_unit_tests(lake
     tests/bounds_test.cc
     tests/columns_test.cc
+    tests/declarations_test.cc
     tests/extractor_test.cc
+    tests/inference_test.cc
     tests/jsonl_writer_test.cc
     tests/kind_test.cc
     tests/message_columns_test.cc
     tests/parquet_writer_test.cc
     tests/record_reader_test.cc
     tests/row_group_test.cc
-    tests/statistics_test.cc)
+    tests/statistics_test.cc
+    tests/writer_schema_test.cc)
   target_link_libraries(lake_tests PRIVATE queen_json Parquet::parquet_shared ZLIB::ZLIB zstd::libzstd)
 endif()

@@ -6,6 +6,7 @@
 #include "base/varint.h"
 #include "iceberg/avro/avro_file.h"
 #include "iceberg/tests/table_in_memory.h"
+#include "lake/tests/tree_test_support.h"
 
 namespace queen::iceberg::test {
 namespace {
@@ -182,6 +183,21 @@ TEST(IcebergTable, FieldIdsNeverChangeTheirMeaning) {
   EXPECT_TRUE(builder.add_fields({{"a", ""}}));
   EXPECT_FALSE(builder.add_fields({{"a", ""}, {"b", "", lake::ColumnType::int64}, {"c", ""}}));
   EXPECT_EQ(std::move(builder).finish(FileKind::metadata)->table.metadata.fields.size(), 2U);
+}
+
+TEST(IcebergTable, ATreeHasNestedTypesAndDecodesToWhatWasWritten) {
+  const lake::Columns tree = lake::after({}, {R"({"items":[{"sku":"a"}],"prices":{"2031":1.5}})"});
+  TableInMemory memory;
+  SnapshotBuilder builder = memory.begin(kStartUs);
+  ASSERT_TRUE(builder.add_fields(fields_of(tree)));
+  memory.commit(std::move(builder));
+
+  const TableMetadata& metadata = memory.table.metadata;
+  const std::string json = encode(metadata);
+  EXPECT_THAT(json, HasSubstr(R"("name":"items","required":false,"type":{"type":"list","element-id":)"));
+  EXPECT_THAT(json, HasSubstr(R"("name":"prices","required":false,"type":{"type":"map","key-id":)"));
+  EXPECT_THAT(json, HasSubstr(R"("name":"_misfits")"));
+  EXPECT_EQ(parse_table_metadata(memory.files.at(memory.metadata_location)).value(), metadata);
 }
 
 TEST(IcebergTable, MergeRejectsAnotherManifest) {
