@@ -99,12 +99,15 @@ class TableChecker {
       total = {total.files + 1, total.records + file.records, total.bytes + file.bytes};
     }
     iceberg::Fields fields = *report_.metadata.fields_for(snapshot.schema_id);
-    fields.resize(snapshot.schema_id % iceberg::kMessageSchemaId);
+    if (!fields.is_tree()) fields.resize(snapshot.schema_id % iceberg::kMessageSchemaId);
     for (const auto& [k, window] : windows_) {
       if (k > snapshot.id) break;
       if (window.bounds.t_end > snapshot.timestamp_ms * 1000)
         fail("snapshot {} is dated too early", snapshot.id);
-      if (!lake::check_evolution(iceberg::fields_of(window.columns), fields) ||
+      // The metadata keeps only the last field id of its current schema.
+      const iceberg::Fields written = iceberg::fields_of(window.columns);
+      if (written.is_tree() && written.revision == fields.revision) fields.last_id = written.last_id;
+      if (!lake::check_evolution(written, fields) ||
           (window.message_columns &&
            snapshot.schema_id % iceberg::kRevisionSchemaId < iceberg::kMessageSchemaId))
         fail("snapshot {} lacks a column", snapshot.id);

@@ -4,6 +4,7 @@
 #include <boost/endian/conversion.hpp>
 
 #include "schema/detail/formats.h"
+#include "schema/detail/proposal.h"
 
 namespace queen::schema {
 
@@ -13,17 +14,29 @@ std::optional<SchemaId> framed_id(std::string_view value) {
   return id < 0 ? std::nullopt : std::optional<SchemaId>(id);
 }
 
-Decoded Decoder::decode(std::string_view value, std::string& out, std::size_t json_bytes_max) const {
+Decoded Decoder::decode(std::string_view value, std::string& out, std::size_t json_bytes_max,
+                        Form form) const {
   if (!framed_id(value)) return Decoded::damaged;
   Output output(out,
-                std::min({json_bytes_max, kJsonBytesMax, kJsonBytesBase + value.size() * kJsonBytesPerByte}));
+                std::min({json_bytes_max, kJsonBytesMax, kJsonBytesBase + value.size() * kJsonBytesPerByte}),
+                form);
   return output.finish(write(value.substr(kPrefixBytes), output));
 }
 
-lake::Columns Decoder::columns(std::string_view value) const {
-  Proposal proposal;
-  propose(framed_id(value) ? value.substr(kPrefixBytes) : std::string_view(), proposal);
-  return proposal.finish();
+// A small schema can have exponentially many paths. Its outer fields matter most, so it is described less and
+// less deeply until it fits.
+std::optional<lake::Column> Decoder::describe(std::string_view value, Form form) const {
+  const std::string_view body = framed_id(value) ? value.substr(kPrefixBytes) : std::string_view();
+  for (int depth = lake::kNestingDepthMax;; --depth) {
+    Description limits(form, depth);
+    auto column = describe_body(body, limits);
+    if (!limits.exceeded() || depth == 1) return column;
+  }
+}
+
+lake::Columns Decoder::columns(std::string_view value, Form form) const {
+  const auto description = describe(value, form);
+  return description ? propose_columns(*description) : lake::Columns();
 }
 
 Compiled compile(const Document& document) {

@@ -30,6 +30,15 @@ enum class Decoded : std::uint8_t {
   too_large,  // it exceeds a limit on size, depth or work
 };
 
+// How much of an Avro schema shows in the JSON. The other formats have only one form.
+enum class Form : bool {
+  plain,
+  // Kafka Connect's and Debezium's dates, times and decimals are text, like Avro's own. In a union of several
+  // records, each names its type under kTypeKey.
+  logical,
+};
+inline constexpr std::string_view kTypeKey = "@type";
+
 // Immutable and thread-safe.
 class Decoder {
  public:
@@ -37,11 +46,21 @@ class Decoder {
 
   // Appends the JSON of the untrusted `value`, which includes its prefix. The id is not compared. The JSON is
   // valid UTF-8 and has no line break. A failure leaves the contents of `out` unchanged.
-  Decoded decode(std::string_view value, std::string& out, std::size_t json_bytes_max = kJsonBytesMax) const;
+  Decoded decode(std::string_view value, std::string& out, std::size_t json_bytes_max = kJsonBytesMax,
+                 Form form = Form::plain) const;
+
+  // Describes the JSON of the values for automatic columns (lake/writer_schema.h), in at most a few thousand
+  // columns. What is recursive, or nested too deeply for that, is JSON text. `value` selects the message of a
+  // Protobuf schema; the default is the first. Returns nullopt if the schema says nothing.
+  std::optional<lake::Column> describe(std::string_view value, Form form) const;
+  // Returns the start of a framed value. Values that start alike have the same description.
+  virtual std::string_view type_prefix(std::string_view value) const { return value.substr(0, kPrefixBytes); }
+  // Returns whether a value may have keys that its description lacks.
+  virtual bool is_open() const { return false; }
 
   // Proposes a column for each scalar field outside arrays and maps, outermost first. The list passes
-  // lake::validate_columns(). `value` selects the message of a Protobuf schema; the default is the first.
-  lake::Columns columns(std::string_view value = {}) const;
+  // lake::validate_columns().
+  lake::Columns columns(std::string_view value = {}, Form form = Form::plain) const;
 
   // An estimate of the memory that this object holds, for caches.
   virtual std::size_t memory_bytes() const = 0;
@@ -55,7 +74,8 @@ class Decoder {
  private:
   // `body` is what follows the prefix.
   virtual bool write(std::string_view body, class Output& out) const = 0;
-  virtual void propose(std::string_view body, class Proposal& proposal) const = 0;
+  virtual std::optional<lake::Column> describe_body(std::string_view body,
+                                                    class Description& limits) const = 0;
 
   std::size_t field_bytes_ = 0;
 };

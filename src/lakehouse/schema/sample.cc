@@ -91,7 +91,7 @@ class SampledFields {
     if (seen.type) proposal.column(*seen.type);
     for (const Seen* member : seen.members)
       if (member->count * kRarityMax >= fields_.front().count)
-        proposal.field(&seen, member->name, [this, member, &proposal] { describe(*member, proposal); });
+        proposal.field(member->name, [this, member, &proposal] { describe(*member, proposal); });
   }
 
   std::deque<Seen> fields_{1};  // the first is the whole value

@@ -14,6 +14,7 @@ queen_add_module(sink
   commit/loss_check.cc
   commit/restore.cc
   commit/tombstones.cc
+  commit/window_columns.cc
   config/settings.cc
   config/tenant_document.cc
   context/memory_budget.cc
@@ -24,6 +25,7 @@ queen_add_module(sink
   erasure/erased_offsets.cc
   erasure/erasure_log.cc
   format/checkpoint.cc
+  format/columns_row.cc
   format/documents.cc
   format/erasure_record.cc
   format/garbage.cc
@@ -31,6 +33,7 @@ queen_add_module(sink
   format/layout.cc
   format/live_files.cc
   format/manifest.cc
+  format/misfits.cc
   format/object_builder.cc
   format/partition_index.cc
   history/decoded_rows.cc
@@ -50,6 +53,7 @@ queen_add_module(sink
   maintenance/sweep.cc
   merge/file_scan.cc
   merge/merge.cc
+  merge/outdated_files.cc
   merge/selection.cc
   model/offset_range.cc
   model/records.cc
@@ -112,6 +116,7 @@ if(BUILD_TESTING)
     tests/task_table_test.cc
     tests/task_tenants_test.cc
     tests/task_test.cc
+    tests/task_tree_test.cc
     tests/tenant_document_test.cc
     tests/window_buffer_test.cc
     tests/window_engine_memory_test.cc

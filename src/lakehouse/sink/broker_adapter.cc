@@ -221,6 +221,12 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return old ? std::optional(old->error) : std::nullopt;
   }
 
+  std::optional<std::string> why_no_trees() const override {
+    const auto old = broker_.queries().state().require_data_version("a nested or automatic column",
+                                                                    machine::kColumnTreesVersion);
+    return old ? std::optional(old->error) : std::nullopt;
+  }
+
   // Returns whether every node can read gzip-compressed Iceberg metadata. That came with the same cluster
   // data version as decoding with a schema registry, so the check for decoding answers this too.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }

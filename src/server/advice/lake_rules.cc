@@ -52,6 +52,63 @@ void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
            queenctl("lake ack-loss", {queue.name})});
 }
 
+void advise_on_repair(const MirrorFacts& queue, AdviceList& out) {
+  const ColumnFacts& columns = queue.columns;
+  if (columns.repairs.empty() && columns.waiting_fill_bytes == 0) return;
+
+  std::string title = fmt::format("Older rows of {} lack the values of new columns", queue.name), remedy;
+  if (!columns.repairs.empty()) {
+    const auto& [column, successor] = columns.repairs.front();
+    title = fmt::format("The column {} of {} lacks values that {} has", column, queue.name, successor);
+    remedy = fmt::format("Until it is repaired, query coalesce({}, {}). ", successor, column);
+  }
+
+  std::string command = queenctl("lake columns", {queue.name});
+  if (!queue.maintenance) {
+    remedy += "The repair needs QUEEN_S3_MAINTENANCE=true.";
+  } else if (columns.waiting_fill_bytes == 0) {
+    remedy += "Maintenance is rewriting the older files.";
+  } else {
+    remedy +=
+        fmt::format("That takes a rewrite of {:.1f} GiB, more than maintenance does in a day by itself.",
+                    static_cast<double>(columns.waiting_fill_bytes) / (1 << 30));
+    command = queenctl("lake compact", {queue.name});
+  }
+  out.add({Rule::lake_columns, Severity::warning, Subject{queue.name}, std::move(title), std::move(remedy),
+           std::move(command)});
+}
+
+void advise_on_columns(const MirrorFacts& queue, AdviceList& out) {
+  constexpr std::uint64_t kMisfitsForText = 8;
+  const ColumnFacts& columns = queue.columns;
+  const auto add = [&](std::string title, std::string remedy, std::string command) {
+    out.add({Rule::lake_columns, Severity::warning, Subject{queue.name}, std::move(title), std::move(remedy),
+             std::move(command)});
+  };
+  const std::string show = queenctl("lake columns", {queue.name});
+
+  if (columns.warning)
+    add(fmt::format("The columns of {} cannot change", queue.name),
+        fmt::format("The sink says: {}.", *columns.warning), show);
+  advise_on_repair(queue, out);
+
+  // Misfits of a column that an operator has declared are that operator's choice.
+  if (columns.misfits > 0 && columns.automatic)
+    add(fmt::format("{} did not fit the column {} of {}", counted(columns.misfits, "value"),
+                    columns.misfit_column, queue.name),
+        "They are NULL there, and _misfits names them. Correct the producer, or give the column a type that "
+        "holds them all, such as double for fractions, timestamp for nanoseconds, or json for any value.",
+        columns.misfits < kMisfitsForText
+            ? show
+            : queenctl("lake alter-column --type json", {queue.name, columns.misfit_column}));
+  if (columns.unplaced_rows > 0)
+    add(fmt::format("{} has {} with values that have no column", queue.name,
+                    counted(columns.unplaced_rows, "row")),
+        "The values are in payload, and _misfits names their place. Compaction adds those whose field has a "
+        "column by now. If the table has 1,000 leaves, drop some.",
+        queenctl("lake compact", {queue.name}));
+}
+
 }  // namespace
 
 void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
@@ -69,6 +126,7 @@ void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
     advise_on_mirror(queue, out);
     advise_on_loss(queue, lake.sink, out);
     advise_on_skipped(queue, out);
+    advise_on_columns(queue, out);
   }
 }
 

@@ -18,7 +18,7 @@ BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
 BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
                         node_warning, replicas_unreachable, replica_problem, group_no_leader, group_blocked,
                         move_stalled, orphaned_replica, shared_zone, even_voters, mixed_versions,
-                        lake_unavailable, lake_loss, lake_behind, lake_error, lake_skipped,
+                        lake_unavailable, lake_loss, lake_behind, lake_error, lake_columns, lake_skipped,
                         unreadable_message, held_partition, crashing_message, held_lease, failing_message,
                         paused, no_consumer, concurrency_limit, rate_limit, partition_rate_limit,
                         serial_share_group, slow_consumers, queue_full, compaction_held, dead_letters,
@@ -88,6 +88,24 @@ struct WindowFacts {
   wire::Instant end{};
 };
 BOOST_DESCRIBE_STRUCT(WindowFacts, (), (end))
+struct RepairFacts {
+  std::string column, successor;
+};
+BOOST_DESCRIBE_STRUCT(RepairFacts, (), (column, successor))
+struct ColumnFacts {
+  std::vector<RepairFacts> repairs;
+  std::string misfit_column;
+  std::uint64_t misfits = 0, unplaced_rows = 0, waiting_fill_bytes = 0;
+  bool automatic = false;
+  std::optional<std::string> warning;
+};
+BOOST_DESCRIBE_STRUCT(ColumnFacts, (),
+                      (repairs, misfit_column, misfits, unplaced_rows, waiting_fill_bytes, automatic,
+                       warning))
+struct MaintenanceFacts {
+  bool running = false;
+};
+BOOST_DESCRIBE_STRUCT(MaintenanceFacts, (), (running))
 struct MirrorFacts {
   std::string name;
   bool healthy = true, loss_unknown = false;
@@ -97,10 +115,12 @@ struct MirrorFacts {
   WindowFacts last_window;
   SinkErrorFacts last_error;
   std::optional<std::string> table_error;
+  ColumnFacts columns{};
+  std::optional<MaintenanceFacts> maintenance{};  // unset if it is off
 };
 BOOST_DESCRIBE_STRUCT(MirrorFacts, (),
                       (name, healthy, loss_unknown, owner_node, lag_seconds, records_lost, records_skipped,
-                       last_window, last_error, table_error))
+                       last_window, last_error, table_error, columns, maintenance))
 struct LakeFacts {
   std::string sink;
   std::optional<std::string> error;

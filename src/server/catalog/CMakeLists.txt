@@ -1,5 +1,6 @@
 queen_add_module(catalog
   catalog.cc
+  columns.cc
   iceberg.cc
   maintenance.cc
   object_reader.cc

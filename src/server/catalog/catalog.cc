@@ -67,6 +67,7 @@ std::vector<api::Route> routes(const sink::SinkManager* sinks) {
   std::vector<api::Route> all;
   for (const auto& [tag, family] : {std::pair{"lake", status_routes()},
                                     {"lake", queue_routes()},
+                                    {"lake", column_routes()},
                                     {"lake", maintenance_routes()},
                                     {"iceberg", iceberg_routes()}}) {
     for (const api::Route& declared : family) {
@@ -125,6 +126,19 @@ Result<std::optional<CommitPointer>> Lake::pointer(const std::string& queue) con
   auto committed = sink::parse_committed(row->value);
   if (!committed) return std::move(committed).error();
   return std::optional(CommitPointer{*std::move(committed), row->created});
+}
+
+Result<sink::Committed> Lake::pointer_with_columns(const std::string& queue) const {
+  // A commit between the two reads deletes the tree that the pointer named.
+  for (int attempts_left = 3;; --attempts_left) {
+    sink::Committed committed = pointer(queue).value_or(std::nullopt).value_or(CommitPointer()).committed;
+    if (!committed.columns.is_tree()) return committed;
+
+    const auto row = find(sink::tree_key(settings().sink, queue, committed.columns.revision));
+    const Status loaded = committed.load_tree(row ? std::string_view(row->value) : "");
+    if (loaded) return committed;
+    if (attempts_left == 0) return loaded.error();
+  }
 }
 
 std::vector<std::string> Lake::live_queues() const {

@@ -50,6 +50,9 @@ class Lake {
   std::optional<store::KvRow> find(const std::string& key) const { return find_document(request_, key); }
   // Returns nullopt before the queue's first commit. Errors: corrupt.
   Result<std::optional<CommitPointer>> pointer(const std::string& queue) const;
+  // Returns the pointer with its tree of columns, if it has one; or an empty pointer. Errors: corrupt (the
+  // tree).
+  Result<sink::Committed> pointer_with_columns(const std::string& queue) const;
 
   // The following methods scan the store, so call them on an admin thread.
 
@@ -69,8 +72,13 @@ class Lake {
   std::shared_ptr<sink::TenantLake> lake_;
 };
 
+// Only queues that exist or are named in the settings get a document, which bounds their number.
+std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& queue);
+Task<RequestResult<machine::KvOutcome>> write_documents(Request& request, machine::KvCommand command);
+
 std::vector<api::Route> status_routes();
 std::vector<api::Route> queue_routes();
+std::vector<api::Route> column_routes();
 std::vector<api::Route> maintenance_routes();
 std::vector<api::Route> iceberg_routes();
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "catalog/lake.h"
+#include "query/state/state_reads.h"
 #include "sink/io/calls.h"
 
 namespace queen::catalog {
@@ -39,9 +40,11 @@ std::optional<RequestError> check_maintained(const Lake& lake, const std::string
                                   request::quoted_excerpt(to_valid_utf8(queue)))};
 }
 
-// Sets `time` to the current log time or, if it is null, the retention.
-Task<Reply<LakeTablePolicy>> change_policy(Request& request, std::int64_t sink::TablePolicy::* time,
-                                           std::uint32_t retention_seconds = 0) {
+// `change` gets the queue's policy and the current log time.
+using PolicyChange = std::function<void(sink::TablePolicy& policy, std::int64_t now_us)>;
+enum class Drops : bool { no, yes };
+
+Task<Reply<LakeTablePolicy>> change_policy(Request& request, PolicyChange change, Drops drop = Drops::no) {
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
@@ -49,7 +52,7 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, std::int64_t sink::
   const auto log = request.broker().queries().changed(request.tenant, {&entry, 1});
   const bool exists = log.entries[0].error != sink::kErrorUnknown;
   if (auto error = check_maintained(*lake, queue, exists)) co_return *error;
-  const bool drops = time == &sink::TablePolicy::drop_before;
+  const bool drops = drop == Drops::yes;
   if (drops && exists)
     co_return RequestError{ErrorCode::table_conflict,
                            "the queue exists; delete it before dropping its table"};
@@ -58,8 +61,7 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, std::int64_t sink::
   const auto row = lake->find(key);
   auto policy = sink::parse_table_policy(row ? row->value : "{}").value_or(sink::TablePolicy());
   policy.queue = queue;
-  if (time != nullptr) policy.*time = log.safe_time_us;
-  if (time == nullptr || drops) policy.retention_seconds = retention_seconds;
+  change(policy, log.safe_time_us);
   machine::KvCommand command{
       {sink::kv_put_required(key, encode(policy), std::nullopt, row ? row->version : 0)}};
   if (drops) command.ops.push_back(sink::kv_delete(sink::columns_key(queue), std::nullopt));
@@ -74,19 +76,58 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, std::int64_t sink::
 }
 
 Task<Reply<LakeTablePolicy>> set_table_retention(Request& request, api::Body<TableRetention> in) {
-  return change_policy(request, nullptr, in.retention_seconds);
+  return change_policy(
+      request, [seconds = in.retention_seconds](auto& policy, auto) { policy.retention_seconds = seconds; });
 }
 
 Task<Reply<LakeTablePolicy>> compact_table(Request& request) {
-  return change_policy(request, &sink::TablePolicy::compact_before);
+  return change_policy(request, [](auto& policy, auto now_us) { policy.compact_before = now_us; });
 }
 
 Task<Reply<LakeTablePolicy>> repair_table(Request& request) {
-  return change_policy(request, &sink::TablePolicy::repair_at);
+  return change_policy(request, [](auto& policy, auto now_us) { policy.repair_at = now_us; });
 }
 
 Task<Reply<LakeTablePolicy>> drop_lake_table(Request& request) {
-  return change_policy(request, &sink::TablePolicy::drop_before);
+  const auto drop = [](sink::TablePolicy& policy, std::int64_t now_us) {
+    policy.drop_before = now_us;
+    policy.retention_seconds = 0;
+  };
+  return change_policy(request, drop, Drops::yes);
+}
+
+struct TableDecoding {
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{
+      field("from", "The `ts` of the first rows; the table's start if absent."),
+      field("to", "The rows end before this time; now if absent."),
+      field("replace", "Also replace the JSON of rows that have been decoded.")};
+  std::optional<Instant> from, to;
+  bool replace = false;
+};
+BOOST_DESCRIBE_STRUCT(TableDecoding, (), (from, to, replace))
+
+Task<Reply<LakeTablePolicy>> decode_table(Request& request, api::OptionalBody<TableDecoding> body) {
+  const TableDecoding in = body.value_or(TableDecoding());
+  const std::int64_t from_us = in.from.value_or(0).us, to_us = in.to.value_or(INT64_MAX).us;
+  if (from_us >= to_us) co_return api::bad_request("from must be before to");
+  if (const auto lake = Lake::of(request); lake && !lake->settings().decodes(request.param("queue")))
+    co_return RequestError{
+        ErrorCode::table_conflict,
+        "the sink does not decode the queue; set QUEEN_S3_REGISTRY_URL, and list the queue in "
+        "QUEEN_S3_DECODE_QUEUES if that is set"};
+  const query::StateReads& state = request.broker().queries().state();
+  if (auto old = state.require_data_version("decoding a table again", machine::kColumnTreesVersion))
+    co_return *old;
+
+  const PolicyChange decode = [from_us, to_us, replace = in.replace](sink::TablePolicy& policy,
+                                                                     std::int64_t now_us) {
+    policy.decode_at = std::max(now_us, policy.decode_at + 1);
+    policy.decode_from = from_us;
+    policy.decode_to = std::min(to_us, now_us + 1);
+    policy.decode_replaces = replace;
+  };
+  co_return co_await change_policy(request, decode);
 }
 
 }  // namespace
@@ -109,9 +150,18 @@ std::vector<api::Route> maintenance_routes() {
                            bounded)
           .consistent()
           .describe("compactLakeTable", "Compact a table now",
-                    "Merges the files of the current hour or day too, in the background.")
+                    "Merges the files of the current hour or day too, and fills columns without a limit, in "
+                    "the background.")
           .responds(404, kNoSink)
           .responds(409, kOff),
+      route<decode_table>(post, "/api/v1/lake/queues/:queue/decode", api::kAdminister, kManagesQueue, bounded)
+          .consistent()
+          .describe("decodeLakeTable", "Decode the binary values of a table again",
+                    "Fills `payload` and the typed columns from `_value`, in the background. It replaces an "
+                    "earlier request that is not finished.")
+          .example(R"({"from":"2031-04-05T00:00:00Z"})", {})
+          .responds(404, kNoSink)
+          .responds(409, "The sink does not decode the queue, or its maintenance is off."),
       route<repair_table>(post, "/api/v1/lake/queues/:queue/repair", api::kAdminister, kManagesQueue, bounded)
           .consistent()
           .describe(

@@ -48,11 +48,12 @@ struct QueueReport {
 
   std::optional<TableContents> contents{};
   std::optional<TableMaintenance> maintenance{};
+  std::optional<sink::ColumnsStatus> columns{};  // unset if there is nothing to say
   bool operator==(const QueueReport&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(QueueReport, (),
                       (name, state, owned, healthy, lag_us, records_lost, loss_unknown, error, error_at_us,
-                       misfits, table_error, contents, maintenance))
+                       misfits, table_error, contents, maintenance, columns))
 
 struct NodeReport {
   static constexpr bool kAllRequired = true;

@@ -41,6 +41,13 @@ void report_table(const sink::QueueRow& row, QueueReport& out) {
                          unless_empty(to_valid_utf8(done->error))};
 }
 
+std::optional<sink::ColumnsStatus> report_columns(const sink::QueueRow& row) {
+  sink::ColumnsStatus out = row.columns;
+  if (row.maintenance) out.waiting_fill_bytes = row.maintenance->waiting_fill_bytes;
+  out.warning = unless_empty(to_valid_utf8(row.columns_warning));
+  return out != sink::ColumnsStatus() ? std::optional(std::move(out)) : std::nullopt;
+}
+
 NodeReport report_of(const sink::SinkStatus& status) {
   const sink::BucketState& bucket = status.board.bucket;
   NodeReport out{bucket.reachable, to_valid_utf8(bucket.error), bucket.checked_at_us.value_or(0), {}};
@@ -57,6 +64,7 @@ NodeReport report_of(const sink::SinkStatus& status) {
                     .misfits = row.misfits,
                     .table_error = row.table ? to_valid_utf8(row.table->error) : ""};
     report_table(row, queues[name]);
+    queues[name].columns = report_columns(row);
   }
   for (const auto& [key, loss] : status.board.unknown_losses) queues[loss.queue].loss_unknown = true;
   for (auto& [name, queue] : queues) out.queues.emplace_back(std::move(queue)).name = name;
@@ -171,12 +179,13 @@ struct LakeQueue {
   Omitted<std::vector<AbandonedRecords>> abandoned{};
   Omitted<bool> lacks_compacted{}, message_columns{};
   Omitted<std::uint64_t> undecoded{};
+  Omitted<sink::ColumnsStatus> columns{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
                       (name, state, healthy, owner_node, lag_seconds, last_window, records_lost,
                        records_skipped, loss_unknown, misfits, table_error, location, last_error, contents,
-                       maintenance, retention_seconds, abandoned, lacks_compacted, message_columns,
-                       undecoded))
+                       maintenance, retention_seconds, abandoned, lacks_compacted, message_columns, undecoded,
+                       columns))
 
 // The log cleaner waits for a sink's commit pointer, so only a base that is older has records that it missed.
 bool lacks_compacted(const Request& request, const Lake& lake, const std::string& name) {
@@ -208,6 +217,7 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   if (lacks_compacted(request, lake, name)) out.lacks_compacted = true;
   out.loss_unknown = report.loss_unknown;
   out.misfits = report.misfits;
+  out.columns = report.columns;
   out.table_error = unless_empty(report.table_error);
   out.contents = report.contents;
   if (lake.settings().maintenance) out.maintenance = report.maintenance.value_or(TableMaintenance());

@@ -6,13 +6,23 @@
 
 #include "base/strings.h"
 #include "base/text.h"
-#include "sink/format/documents.h"
+#include "sink/format/columns_row.h"
 
 namespace queen::catalog {
 namespace {
 
-// Returns whether the sink would accept `wanted` after `current`.
-bool can_follow(const lake::Columns& current, const lake::Columns& wanted) {
+// Returns whether the sink would accept `current` with the columns `added`.
+bool can_follow(const lake::Columns& current, std::span<const lake::Column> added) {
+  if (current.is_tree()) {
+    sink::ColumnsRow row{.declared = lake::declarations_of(current)};
+    row.declared.columns.insert(row.declared.columns.end(), added.begin(), added.end());
+    return added.size() <= lake::kColumnsMax && lake::declare_columns(current, row.declared, false) &&
+           sink::parse_columns_row(sink::encode(row));
+  }
+
+  lake::Columns wanted = current;
+  wanted.insert(wanted.end(), added.begin(), added.end());
+  if (wanted.size() > lake::kColumnsMax) return false;
   const auto next = lake::evolve_columns(current, wanted);
   return next && sink::parse_columns_document(sink::encode_columns_document(*next));
 }
@@ -21,21 +31,23 @@ bool can_follow(const lake::Columns& current, const lake::Columns& wanted) {
 
 Suggestion suggest(const lake::Columns& current, std::span<const lake::Column> candidates) {
   std::set<std::string> pointers, names;
-  for (const lake::Column& column : current) {
-    pointers.insert(column.pointer);
-    names.insert(lower_ascii(column.name));
-  }
-  lake::Columns wanted = current, added;
+  for (const lake::ColumnPath& path : lake::paths_of(current)) pointers.insert(path.pointer);
+  for (const lake::Column& column : current) names.insert(lower_ascii(column.name));
+
+  lake::Columns added;
   for (lake::Column column : candidates) {
     if (!pointers.insert(column.pointer).second) continue;
     const std::string stem = column.name.substr(0, lake::kColumnNameBytesMax - std::size("_99"));
     for (int n = 2; !names.insert(lower_ascii(column.name)).second; ++n)
       column.name = fmt::format("{}_{}", stem, n);
-    wanted.push_back(column);
-    if (wanted.size() > lake::kColumnsMax || !can_follow(current, wanted)) return {std::move(added), true};
+
     added.push_back(std::move(column));
+    if (can_follow(current, added)) continue;
+    added.pop_back();
+    return {std::move(added), true};
   }
-  return {std::move(added), wanted.size() == lake::kColumnsMax};
+  const bool at_limit = !current.is_tree() && current.size() + added.size() == lake::kColumnsMax;
+  return {std::move(added), at_limit};
 }
 
 }  // namespace queen::catalog

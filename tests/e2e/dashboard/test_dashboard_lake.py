@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 import lake_query
 import shop
-from iceberg_readers import ICEBERG
+from iceberg_readers import ICEBERG, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from sink_status import lake_queue_status
 from test_decoded_views import ADA, ORDER, UNKNOWN_ID, guide_query, push_encoded
@@ -54,7 +54,7 @@ def test_a_partition_is_erased_and_the_lake_page_shows_the_table(visit, node):
     assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
 
     expect(tab.open("lake", queue="orders").main).to_contain_text(re.compile(r"Rows\s*8\s*Files\s*1"))
-    expect(tab.row("/currency")).to_contain_text(re.compile(r"long.*12"))
+    expect(tab.row("/currency").get_by_role("cell")).to_have_text(["code", "long", "Declaration", "/currency", "8"])
     expect(tab.row("customer-1")).to_contain_text("Completed")
     expect(tab.card("Windows")).to_contain_text("erase")
     assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
@@ -125,6 +125,52 @@ def test_the_query_for_a_directory_runs_as_it_is_shown(visit, make_broker, work)
     assert len(lake_query.with_extensions().sql(query)) == 4
 
 
+@pytest.fixture
+def repairing_node(make_broker, work):
+    """Its table has nested automatic columns, and a successor that waits, because maintenance is off."""
+    settings = {"QUEEN_S3_MAINTENANCE": "false", "QUEEN_S3_MAX_WINDOW_MS": "200"}
+    node = make_broker(QUEEN_LAKE_DIR=str(work / "lake"), **settings).start()
+    orders = [
+        {"total": 1, "group": {"city": "Oslo"}, "items": [{"quantity": 2}]},
+        {"total": 9.5, "group": {"city": "Rome"}, "items": [{"quantity": "many"}]},
+    ]
+    for rows, order in enumerate(orders, 1):
+        node.push([{"queue": "orders", "partition": "ada", "payload": order}])
+        wait_committed(node, "orders", rows)
+    return node
+
+
+def test_automatic_columns_are_shown_as_a_tree(visit, repairing_node):
+    tab = visit(repairing_node.url("/")).open("lake", queue="orders")
+    card = tab.card("Typed columns")
+
+    expect(card).to_contain_text(re.compile(r"Mode\s*Automatic"))
+    rows = [
+        ["total", "long", "Values", "/total", "1"],
+        ["group", "struct", "Values", "/group", "0"],
+        ["group.city", "string", "Values", "/group/city", "0"],
+        ["items", "list", "Values", "/items", "0"],
+        ["items.element", "struct", "Values", "/items/*", "0"],
+        ["items.element.quantity", "long", "Values", "/items/*/quantity", "1"],
+        ["total__double", "double Will replace total", "Values", "/total", "0"],
+    ]
+    expect(card.get_by_role("cell")).to_have_text([cell for row in rows for cell in row])
+
+    total, group, city, items, element, quantity, _ = (name.bounding_box()["x"] for name in card.locator(".name").all())
+    assert total == group == items < city == element < quantity
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+
+
+@pytest.mark.full
+def test_the_query_reads_automatic_columns_and_their_successors(visit, repairing_node):
+    query = visit(repairing_node.url("/")).open("lake", queue="orders").card("Query").locator("pre").first
+    expect(query).to_contain_text('"group"."city"')
+
+    rows = lake_query.with_extensions().sql(query.text_content()).order("ts").project("* EXCLUDE (ts)")
+    assert rows.columns == ["partition", "total", "group.city", "items"]
+    assert rows.fetchall() == [("ada", 1, "Oslo", [{"quantity": 2}]), ("ada", 9.5, "Rome", [{"quantity": None}])]
+
+
 @pytest.mark.full
 def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings).start()
@@ -143,7 +189,7 @@ def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, 
     expect(tab.dialog).to_contain_text("has not supplied 1 schema")
     assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
     tab.confirm("Add columns", "Added 1 column")
-    expect(tab.card("Typed columns").get_by_role("cell")).to_have_text(["total", "long", "/total", "0"])
+    expect(tab.card("Typed columns").get_by_role("cell")).to_have_text(["total", "long", "Declaration", "/total", "0"])
 
     tab.open("queues", queue="orders", tab="search", pointer="/name", value="ada")
     expect(tab.main).to_contain_text(re.compile(f"1 value could not be decoded.*1 found.*{ADA['total']}", re.S))

@@ -38,6 +38,7 @@ OWN_NODE = {
     "operations/verify-a-directory.md": 1,
     "operations/backup.md": 5,
     "guides/least-privilege.md": 5,
+    "guides/columns.md": 5,
 }
 WITH_BUCKET = {
     "guides/onboarding-a-tenant.md": 6,

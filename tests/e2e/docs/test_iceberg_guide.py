@@ -1,6 +1,5 @@
 """Runs the examples of docs/guides/iceberg.md. sink/test_catalog_readers.py runs Spark with the guide's settings."""
 
-import decimal
 import re
 
 import pytest
@@ -32,8 +31,7 @@ def test_iceberg_guide_examples(make_broker, bucket, work):
     server, broker = bucket.server_info, make_broker(**bucket.settings("orders", **{**FAST, "QUEEN_S3_ALIGN": "hour"}))
     broker.start(**dict(line.split("=") for line in blocks("ini")[0].splitlines()))
     with Reader(broker.port, work) as reader:
-        assert reader.follow("guides/iceberg.md") == 2
-    wait_until(lambda: broker.get("/api/v1/lake").json()["queues"][0]["misfits"] == 1)
+        assert reader.follow("guides/iceberg.md") == 1
 
     names: dict = {}
     exec(blocks("python")[0], names)
@@ -41,7 +39,7 @@ def test_iceberg_guide_examples(make_broker, bucket, work):
 
     duckdb = lake_query.with_extensions()
     by_city, time_travel, bucket_alone = blocks("sql")
-    assert duckdb.execute(by_city).fetchall() == [("Oslo", 2, decimal.Decimal("49.50")), (None, 1, None)]
+    assert duckdb.execute(by_city).fetchall() == [("Oslo", 2, 49.5), (None, 1, 3)]
     assert duckdb.execute(time_travel).fetchall() == [(3,)]
     wait_until(lambda: any(key.endswith("version-hint.text") for key in bucket.keys()))
     broker.kill9()

@@ -39,8 +39,7 @@ def test_the_kafka_guide_lists_every_api_with_its_version():
 
 @pytest.mark.full
 @pytest.mark.long
-@pytest.mark.parametrize("pauses", [False, True])
-def test_an_avro_topic_is_queried_by_typed_columns_in_five_commands(registry, work, pauses):
+def test_an_avro_topic_is_queried_by_typed_columns_in_three_commands(registry, work):
     broker, script = Broker(work / "data", **kafka_env()), blocks("kafka-to-duckdb.md", "bash avro").replace("\\\n", "")
     for shown, real in {
         "http://localhost:8081": registry.direct_url,
@@ -48,28 +47,20 @@ def test_an_avro_topic_is_queried_by_typed_columns_in_five_commands(registry, wo
         "http://localhost:6632": broker.url(""),
     }.items():
         script = script.replace(shown, real)
-    start, produce, suggest, compact, query = re.findall(r".*<<'END'\n(?s:.*?)\nEND|.+", script)
+    start, produce, query = re.findall(r".*<<'END'\n(?s:.*?)\nEND|.+", script)
     with Reader(broker.port, work) as reader:
         reader.shell.run(f"QUEEN_KAFKA_PORT={broker.settings['QUEEN_KAFKA_PORT']} {start} >{broker.log_path} 2>&1 &")
         wait_until(broker.is_healthy, explain=broker.log_tail)
         reader.shell.run(produce)
-        if pauses:  # the rows are written before they have columns
-            wait_committed(broker, "sales", 3)
-        assert reader.shell.run(f"{suggest} && {compact} && echo done").endswith("done\n")
-        expected = json.loads(blocks("kafka-to-duckdb.md", "json avro"))
-        wait_until(
-            lambda: json.loads(reader.shell.run(query) or "[]"), expected.__eq__, interval=2, explain=broker.log_tail
-        )
+        wait_committed(broker, "sales", 3)
+        assert json.loads(reader.shell.run(query)) == json.loads(blocks("kafka-to-duckdb.md", "json avro"))
 
 
 @pytest.mark.xdist_group("readers")
-def test_from_a_kafka_producer_to_duckdb(make_broker, bucket, work):
+def test_from_a_kafka_producer_to_duckdb(make_broker, bucket):
     guide, server = "kafka-to-duckdb.md", bucket.server_info
-    broker = make_broker(
-        **kafka_env(), **bucket.settings("sales", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")
-    ).start()
-    with Reader(broker.port, work) as reader:
-        assert reader.follow(f"guides/{guide}") == 1
+    lake = {"QUEEN_S3_FORMAT": "parquet", "QUEEN_S3_TABLE": "iceberg", "QUEEN_S3_COLUMNS": "new"}  # as with --lake
+    broker = make_broker(**kafka_env(), **bucket.settings("sales", **FAST, **lake)).start()
     run_python(guide, broker)
     wait_committed(broker, "sales", 3)
     sql = blocks(guide, "sql").replace("<access key>", server["accessKey"]).replace("<secret key>", server["secretKey"])

@@ -20,7 +20,7 @@ def test_the_commands_to_try_reach_a_query_of_the_table(work):
     wait = "until curl -fs localhost:6632/health >/dev/null; do kill -0 $! || exit; sleep 0.1; done"
     with Reader(free_port(), work) as reader:
         reader.perform(Step(f"({start}) >&2 & {wait}", python=None, json=None, text=None))
-        reader.perform(Step(query, python=None, json='["…"] [{"partition":"customer-17","total":"42"}]', text=None))
+        reader.perform(Step(query, python=None, json='["…"] [{"partition":"customer-17","total":42}]', text=None))
 
 
 def test_the_client_example_pushes_consumes_and_acknowledges_in_every_run(broker):

@@ -3,6 +3,7 @@ that is Apache Kafka."""
 
 import collections
 import contextlib
+import datetime
 import decimal
 import json
 import os
@@ -19,6 +20,7 @@ from confluent_kafka.admin import AdminClient
 
 from backups import queenctl
 from cluster import Cluster
+from column_tables import AUTOMATIC, Table, without_empty
 from compacted import read_to_end, set_configs
 from harness import ROOT, new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
@@ -373,6 +375,80 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(
                DELETE FROM orders WHERE id % 7 = 0;
                INSERT INTO orders VALUES (0, 'last', 0, 'new')""")
         wait_equal()
+
+
+# How to read the columns that PostgreSQL's row_to_json() gives as text.
+FROM_TEXT = {
+    "day": datetime.date.fromisoformat,
+    "created": datetime.datetime.fromisoformat,
+    "paid": datetime.datetime.fromisoformat,
+    "due": datetime.date.fromisoformat,
+}
+
+
+def rows_in_postgres(sql) -> dict[int, dict]:
+    rows = {}
+    for line in sql("SELECT row_to_json(orders) FROM orders").splitlines():
+        row = without_empty(json.loads(line, parse_float=decimal.Decimal))
+        rows[row["id"]] = {name: FROM_TEXT[name](value) if name in FROM_TEXT else value for name, value in row.items()}
+    return rows
+
+
+def latest_rows(changes: list[dict]) -> dict[int, dict]:
+    """The last change of each key counts. A deletion and its tombstone have no `after`."""
+    latest = {change["key"]["id"]: change.get("after") for change in changes}
+    return {key: row for key, row in latest.items() if row is not None}
+
+
+def test_debeziums_changes_get_automatic_columns_that_equal_the_table(make_broker, bucket, postgres, tmp_path):
+    broker = make_broker(**kafka_env(), **bucket.settings(CHANGES, **AUTOMATIC)).start()
+    kafka, table = Kafka(bootstrap_of(broker)), Table(broker, CHANGES)
+    (port, sql), url = postgres, f"http://127.0.0.1:{free_port()}"
+    kafka.topic(name=CHANGES)
+
+    def wait_equal() -> None:
+        expected = rows_in_postgres(sql)
+        wait_until(
+            lambda: table.reader().tables() and latest_rows(table.rows()),
+            lambda rows: rows == expected,
+            seconds=180,
+            interval=1,
+            explain=log,
+        )
+        assert latest_rows(table.rows(DuckDb)) == expected
+
+    sql("""CREATE TABLE orders (id bigint PRIMARY KEY, day date, created timestamp, paid timestamptz,
+                                total numeric(10, 2), rate numeric, tags text[]);
+           INSERT INTO orders SELECT n, date '1969-12-01' + 400 * n,
+                                     timestamp '2026-03-01 00:30:15.123456' + n * interval '1 hour',
+                                     timestamptz '2026-03-01 00:30:15.5-06' + n * interval '1 day',
+                                     12.5 - n, round(n / 7.0, n % 9), ARRAY['gift', 'n' || n]
+                              FROM generate_series(0, 99) n""")
+    with_schemas = {"tombstones.on.delete": True}
+    for part in ("key", "value"):
+        with_schemas[f"{part}.converter"] = "org.apache.kafka.connect.json.JsonConverter"
+        with_schemas[f"{part}.converter.schemas.enable"] = True
+
+    with connect_worker(kafka, url, tmp_path) as log:
+        wait_until(lambda: put_connector(url, port, 500, with_schemas), seconds=180, interval=1, explain=log)
+        wait_equal()
+        sql("""ALTER TABLE orders ADD due date;
+               UPDATE orders SET due = day + 30, total = -total, rate = NULL WHERE id % 5 = 0;
+               DELETE FROM orders WHERE id % 7 = 0;
+               INSERT INTO orders (id, due) VALUES (9007199254740993, '2026-03-01')""")
+        wait_equal()
+
+    assert table.types()["after"] == {
+        "id": "long",
+        "day": "date",
+        "created": "timestamp",
+        "paid": "timestamptz",
+        "total": "decimal(10, 2)",
+        "rate": "decimal(38, 9)",
+        "tags": ["string"],
+        "due": "date",
+    }
+    assert [row["_misfits"] for row in table.rows() if "_misfits" in row] == []
 
 
 def test_connect_restarts_from_cleaned_topics(queen_kafka, postgres, tmp_path):

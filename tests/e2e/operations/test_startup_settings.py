@@ -84,6 +84,8 @@ SINK = [
     ("QUEEN_S3_PARTITIONS", "a", ""),
     ("QUEEN_S3_FORMAT", "avro", "jsonl"),
     ("QUEEN_S3_COMPRESSION", "lz4", "zstd"),
+    ("QUEEN_S3_COLUMNS", "all", "auto"),
+    ("QUEEN_S3_COLUMNS", "auto", "QUEEN_S3_FORMAT=parquet"),
     ("QUEEN_S3_ALIGN", "week", "hour"),
     ("QUEEN_S3_START", "yesterday", "earliest"),
     ("QUEEN_S3_PATH_STYLE", "perhaps", "true"),

@@ -39,8 +39,10 @@ IN_BACKGROUND = r"startRedrive|erasePartition"
 # These neither show nor change any of the data that a party has here.
 REACH_NOTHING = (
     r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|"
-    r"acknowledge|compact|repair)Lake"
+    r"acknowledge|compact|decode|repair)Lake"
 )
+# decodeLakeTable needs a sink with a schema registry. No message has a schema, so nothing connects to it.
+REGISTRY_URL = "http://127.0.0.1:1"
 
 
 @dataclasses.dataclass
@@ -83,7 +85,8 @@ def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Call
     queues = f"queue,queue.{OWN},queue.{OTHER}"
     prefix = str(uuid.uuid4())
     if source in ("claim", "rules"):
-        broker.start(**HMAC_SETTINGS, **bucket.settings(queues, prefix, **ICEBERG), QUEEN_S3_MAINTENANCE="true")
+        lake = bucket.settings(queues, prefix, **ICEBERG, QUEEN_S3_REGISTRY_URL=REGISTRY_URL)
+        broker.start(**HMAC_SETTINGS, **lake, QUEEN_S3_MAINTENANCE="true")
         admin = Caller(broker.port, token(role="admin", sub="root"))
         if source == "rules":
             admin.ok(f"access/rules/{OWN}", {"grants": grants}, "PUT")
@@ -94,7 +97,7 @@ def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Call
     sink = sink_body(
         bucket, queues=queues, prefix=prefix, format="parquet", table="iceberg", maxWindowMs=200, maintenance=True
     )
-    proxy.cp_ok("PUT", "/clusters/acme/s3", sink)
+    proxy.cp_ok("PUT", "/clusters/acme/s3", sink | {"registryUrl": REGISTRY_URL})
     if source == "key":  # which has no subject
         credential = tenant.with_new_key(grants=json.loads(json.dumps(grants).replace("{sub}", OWN))).key
     else:

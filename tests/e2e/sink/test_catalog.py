@@ -240,7 +240,7 @@ def test_columns_keep_their_type_and_are_dropped_only_with_the_version(node):
     for body in (
         {},
         {"columns": [{**TOTAL, "name": "ts"}]},
-        {"columns": [{**TOTAL, "type": "int"}]},
+        {"columns": [{**TOTAL, "type": "time"}]},
         {"columns": [TOTAL], "version": -1},
     ):
         assert status_and_code(put(**body)) == (400, "bad_request"), body

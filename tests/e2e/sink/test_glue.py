@@ -14,6 +14,7 @@ from botocore.awsrequest import AWSRequest
 from botocore.credentials import Credentials
 
 import s3_server
+from column_tables import AUTOMATIC, FIXED_COLUMNS, Table
 from harness import ROOT, new_session
 from iceberg_readers import keys_of, scanned, wait_committed
 from ports import free_port
@@ -282,3 +283,19 @@ def test_the_entry_has_the_columns_and_is_deleted_by_a_drop_across_an_outage_and
     commit(broker, range(1))
     wait_listed(broker)
     assert glue.ids() == first_ids(1)
+
+
+@pytest.mark.full
+def test_the_entry_has_nested_types(make_broker, bucket, glue):
+    table = Table(make_broker(**bucket.settings("orders", **AUTOMATIC, **glue.settings)).start())
+    table.ctl("lake", "add-column", "orders", "day", "/day", "date")
+    table.commit({"day": "2026-03-01", "items": [{"sku": "a", "sizes": [1]}], "stock": {"7": 0.5}})
+    wait_listed(table.broker)
+
+    columns = glue.entries()["orders"]["StorageDescriptor"]["Columns"]
+    assert {one["Name"]: one["Type"] for one in columns if one["Name"] not in FIXED_COLUMNS} == {
+        "day": "date",
+        "items": "array<struct<sku:string,sizes:array<bigint>>>",
+        "stock": "map<string,double>",
+        "_misfits": "array<string>",
+    }

@@ -42,6 +42,7 @@ def test_the_url_sets_the_defaults_of_a_table_in_a_bucket(work):
         "FORMAT": "parquet",
         "TABLE": "iceberg",
         "MAINTENANCE": "true",
+        "COLUMNS": "new",
         "BUCKET": "sales",
         "PREFIX": "a/b",
         "REGION": "eu-west-1",

@@ -7,10 +7,12 @@ import signal
 
 import pytest
 
+from column_tables import MAINTENANCE, Table
 from harness import BASELINE, BINARY
 from iceberg_readers import ICEBERG, PyIceberg, wait_committed
 from lake import LakeLocation, PushRecorder, assert_lake_valid
 from sink_settings import FAST
+from test_lake_maintenance import PLAIN
 from test_lake_verify import ctl as lake_ctl
 from test_sink_crash import POINTS, assert_unchanged, documents
 
@@ -141,3 +143,47 @@ def test_a_window_has_the_bytes_that_the_baseline_writes(make_broker, bucket, fo
 
     assert list(written) == list(expected)
     assert_unchanged(expected, written)
+
+
+def baseline_table(make_broker, bucket) -> Table:
+    """A table of the baseline, with a declared column."""
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    broker = make_broker(**bucket.settings(QUEUE, **PLAIN))
+    broker.binary = BASELINE / "queen"
+
+    table = Table(broker.start(), QUEUE)
+    table.ctl("lake", "add-column", QUEUE, "city", "/address/city", "string")
+    return table
+
+
+def test_a_table_of_the_baseline_turns_automatic_columns_on_and_its_rows_are_filled(make_broker, bucket):
+    orders = [{"total": n, "address": {"city": "Oslo"}, "items": [{"sku": f"s{n}"}]} for n in range(3)]
+    table = baseline_table(make_broker, bucket)
+    table.commit(orders[0])
+
+    table.broker.binary = BINARY
+    table.restart(**MAINTENANCE)
+    table.commit(orders[1])
+    table.assert_rows([{"city": "Oslo"}] * 2)
+
+    table.ctl("lake", "columns", QUEUE, "--mode", "auto")
+    table.commit(orders[2])
+    table.wait_rows([order | {"city": "Oslo"} for order in orders])
+    assert_lake_verifies(table.broker, bucket)
+
+
+def test_an_intent_of_the_baseline_is_redone_with_its_own_columns(make_broker, bucket):
+    order = {"total": 1, "address": {"city": "Oslo"}}
+    table = baseline_table(make_broker, bucket)
+    table.restart(QUEEN_S3_EMBEDDED="false")
+    table.push(order)
+    crash_in_the_next_window(table.broker, "after_intent")
+
+    table.broker.binary = BINARY
+    table.broker.start(QUEEN_S3_COLUMNS="auto")
+    table.wait_committed()
+    assert table.types() == {"city": "string"}
+
+    table.commit(order)
+    table.assert_rows([{"city": "Oslo"}, order | {"city": "Oslo"}])
+    assert_lake_verifies(table.broker, bucket)

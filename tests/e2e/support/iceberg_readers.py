@@ -1,6 +1,7 @@
 """Engines that read Iceberg tables through a broker's catalog, from the bucket over S3.
 
-`rows` returns the given columns of a table, sorted. `since_us` filters on `ts`, and `snapshot` travels in time."""
+`rows` returns the given columns of a table, sorted. `since_us` filters on `ts`, and `snapshot` travels in time.
+`arrow` returns the whole table."""
 
 import contextlib
 import json
@@ -62,6 +63,9 @@ class PyIceberg:
         scan = self.catalog.load_table(("queen", table)).scan(snapshot_id=snapshot)
         return scanned(scan.filter(f"ts >= '{iso(since_us)[:-1]}+00:00'") if since_us else scan, columns)
 
+    def arrow(self, table: str):
+        return self.catalog.load_table(("queen", table)).scan().to_arrow()
+
 
 def scanned(scan, columns: list[str]) -> list[tuple]:
     return sorted(tuple(row[name] for name in columns) for row in scan.select(*columns).to_arrow().to_pylist())
@@ -85,6 +89,9 @@ class DuckDb:
         )
         names = ", ".join(f'"{name}"' for name in columns)
         return sorted(self.connection.execute(f'SELECT {names} FROM lake.queen."{table}" {version} {where}').fetchall())
+
+    def arrow(self, table: str):
+        return self.connection.execute(f'FROM lake.queen."{table}"').to_arrow_table()
 
 
 class Spark:
@@ -141,6 +148,16 @@ class Spark:
         return sorted(
             map(tuple, self.session.sql(f"SELECT {names} FROM lake.queen.`{table}` {version} {where}").collect())
         )
+
+    def arrow(self, table: str):
+        return self.session.table(f"lake.queen.`{table}`").toArrow()
+
+
+def clickhouse_source(location: str, settings: dict[str, str]) -> str:
+    """The table function of docs/guides/iceberg.md for the table at this s3:// location."""
+    url = location.replace("s3://", settings["QUEEN_S3_ENDPOINT"] + "/").replace("%", "%25")
+    access_key, secret_key = settings["QUEEN_S3_ACCESS_KEY"], settings["QUEEN_S3_SECRET_KEY"]
+    return f"icebergS3('{url}', '{access_key}', '{secret_key}', SETTINGS iceberg_use_version_hint = 1)"
 
 
 class PollingReader:

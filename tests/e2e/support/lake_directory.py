@@ -29,6 +29,7 @@ class LakeDirectory:
             "QUEEN_S3_FORMAT": "jsonl",
             "QUEEN_S3_TABLE": "none",
             "QUEEN_S3_MAINTENANCE": "false",
+            "QUEEN_S3_COLUMNS": "manual",
             **more,
         }
 

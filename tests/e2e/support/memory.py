@@ -25,6 +25,11 @@ def peak_resident_mib(broker) -> float:
     return status_kib(broker, "VmHWM") / 1024
 
 
+def peak_data_mib(broker) -> float:
+    """The peak without the pages of the program and its libraries, which become resident as their code runs."""
+    return peak_resident_mib(broker) - status_kib(broker, "RssFile") / 1024
+
+
 def cpu_seconds(pid: int) -> float:
     """The user and system time of all threads of a process."""
     # The name of the process may contain spaces, so the fields are counted from its closing parenthesis.

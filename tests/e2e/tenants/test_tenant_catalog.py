@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from column_tables import typed_rows
 from iceberg_readers import TABLES, DuckDb, PyIceberg, wait_committed
 from lake import LakeLocation
 from proxy import start_proxy
@@ -50,6 +51,21 @@ def test_a_tenant_reads_only_its_own_tables(make_broker, bucket):
     ]
     state = proxy.cp_ok("GET", "/clusters/acme/s3")["state"]
     assert [(queue["name"], queue["lastWindow"]["k"]) for queue in state["queues"]] == [("own", 1), ("q", 1)]
+
+
+@pytest.mark.full
+def test_a_tenant_gets_automatic_columns_only_if_its_sink_asks_for_them(make_broker, bucket):
+    proxy = start_proxy(make_broker(**NODE_SETTINGS), QUEEN_PROXY_SHARED_HOSTS="127.0.0.1")
+    sink = sink_body(bucket, format="parquet", table="iceberg", maxWindowMs=200)
+
+    for slug, setting, expected in [("acme", {"columns": "auto"}, [{"total": 7}]), ("neighbour", {}, [{}])]:
+        tenant = proxy.provision(slug)
+        proxy.cp_ok("PUT", f"/clusters/{slug}/s3", sink | setting)
+        tenant.push([{"queue": "q", "payload": {"total": 7}}])
+        wait_committed(tenant, "q", 1)
+
+        reader = PyIceberg(proxy.url(""), bucket.settings(""), tenant.key)
+        assert typed_rows(reader.arrow("q")) == expected
 
 
 def tenant_with_windows(node, bucket, windows: int):

@@ -86,9 +86,31 @@ export interface Suggestions extends Record<'version' | 'sampled' | 'unknownSche
   atLimit: boolean;
 }
 
+/** A column at any depth of a table's schema. */
+export interface SchemaField {
+  /** With the names of the columns around it, such as `items.element.sku`. */
+  name: string;
+  pointer: string;
+  type: string;
+  depth: number;
+  source: 'values' | 'schema' | 'declaration';
+  automatic: boolean;
+  misfits: number;
+  /** Of a successor: the column whose name it takes once older files have it too. */
+  replaces?: string;
+}
+
+/** The optional fields are absent unless a column is nested or automatic. */
 export interface TypedColumns {
+  /** Those that are declared. */
   columns: TypedColumn[];
   misfits: Record<string, number>;
+  /** Whether new fields get columns. */
+  automatic?: boolean;
+  /** All columns, each before those in it. */
+  schema?: SchemaField[];
+  ignored?: string[];
+  unplacedRows?: number;
 }
 
 export const getLake = (signal: AbortSignal) => request<Lake>('GET', 'api/v1/lake', { signal });

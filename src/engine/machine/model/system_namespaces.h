@@ -89,8 +89,8 @@ constexpr SystemNamespace in_reserved_tenant(std::string_view name) {
 inline constexpr std::array kSystemNamespaces{
     // The state of the S3 sinks. It is exempt from every resource limit, because retention and the sinks'
     // buffers wait for these writes. Its size is bounded: a few rows for each queue and node, notes of
-    // removed messages until the sink has read them, and at most 16 MiB of schemas. The proxy hides it from
-    // tenants, because the rows describe the nodes.
+    // removed messages until the sink has read them, at most 16 MiB of schemas, and automatic columns of
+    // about 64 MiB. The proxy hides it from tenants, because the rows describe the nodes.
     SystemNamespace{.name = kSinkNamespace,
                     .access = {.read = KvCallers::admin,
                                .check = KvCallers::admin,

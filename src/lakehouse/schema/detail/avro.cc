@@ -20,9 +20,27 @@ struct AvroType {
   std::vector<std::uint32_t> children;  // the rows of fields, branches or items
   std::optional<std::int64_t> size;     // of a `fixed`
   int precision = 0;
-  int scale = 0;  // digits after the point, also of seconds
+  int scale = 0;        // digits after the point, also of seconds
+  bool narrow = false;  // an `int`
+  std::string name;     // the full name of a record, or Kafka Connect's name for a primitive type
+  std::vector<std::vector<std::string>> aliases;  // of each field
+
+  // These are worked out once, for Form::logical.
+  std::optional<lake::TimeCount> connect_time;
+  bool is_variable_decimal = false;
+  bool has_several_records = false;  // of a union
+
+  // Returns what the numbers of this type count, if they are times.
+  std::optional<lake::TimeCount> time_count(bool logical) const {
+    using enum lake::TimeForm;
+    if (kind == AvroKind::date) return lake::TimeCount{date, 0};
+    if (kind == AvroKind::time) return lake::TimeCount{time, scale};
+    if (kind == AvroKind::timestamp) return lake::TimeCount{instant, scale};
+    if (kind == AvroKind::local_timestamp) return lake::TimeCount{local, scale};
+    return logical ? connect_time : std::nullopt;
+  }
 };
-BOOST_DESCRIBE_STRUCT(AvroType, (), (kind, names, children, size, precision, scale))
+BOOST_DESCRIBE_STRUCT(AvroType, (), (kind, names, children, size, precision, scale, narrow, name, aliases))
 
 class AvroReader {
  public:
@@ -62,7 +80,7 @@ class AvroReader {
       case AvroKind::map:
         return map(type.children[0], depth + 1);
       case AvroKind::record:
-        return record(type, depth + 1);
+        return type.is_variable_decimal && out_.logical() ? variable_decimal() : record(type, depth + 1);
       default:
         return integer_or_moment(type);
     }
@@ -119,6 +137,13 @@ class AvroReader {
            out_.scaled(unscaled, scale);
   }
 
+  // Debezium's record for such values has the scale first.
+  bool variable_decimal() {
+    std::string_view unscaled;
+    std::int64_t scale = 0;
+    return read_zigzag(in_, scale) && sized(in_, unscaled) && out_.scaled(unscaled, scale);
+  }
+
   bool symbol(const AvroType& type) {
     std::uint64_t position = 0;
     return index(type.names.size(), position) && out_.utf8(type.names[position]);
@@ -127,14 +152,24 @@ class AvroReader {
   // The depth does not grow: a union cannot contain a union, so this recurses only once.
   bool choice(const AvroType& type, int depth) {
     std::uint64_t branch = 0;
-    return index(type.children.size(), branch) && value(type.children[branch], depth);
+    if (!index(type.children.size(), branch)) return false;
+
+    const AvroType& chosen = types_[type.children[branch]];
+    const bool is_named = type.has_several_records && out_.logical() && chosen.kind == AvroKind::record &&
+                          !chosen.is_variable_decimal;
+    return is_named ? record(chosen, depth + 1, chosen.name) : value(type.children[branch], depth);
   }
 
   // A date or time that is out of range is written as its number.
   bool integer_or_moment(const AvroType& type) {
     std::int64_t number = 0;
     if (!read_zigzag(in_, number)) return false;
-    if (type.kind == AvroKind::integer || !moment(type, number)) out_.number(number);
+    const auto unit = type.time_count(out_.logical());
+    if (const auto moment = unit ? lake::moment_of(*unit, number) : std::nullopt) {
+      out_.moment(*moment);
+    } else {
+      out_.number(number);
+    }
     return true;
   }
 
@@ -144,25 +179,6 @@ class AvroReader {
     if (!read_bytes(in_, id.bytes.size(), bytes)) return false;
     std::ranges::copy(bytes, id.bytes.begin());
     out_.uuid(id);
-    return true;
-  }
-
-  // Returns false, and writes nothing, if `count` is out of range.
-  bool moment(const AvroType& type, std::int64_t count) {
-    constexpr std::int64_t kDaySeconds = 86'400, kSecondNanos = 1'000'000'000;
-    if (type.kind == AvroKind::date) {
-      if (count < kSecondsMin / kDaySeconds || count > kSecondsMax / kDaySeconds) return false;
-      out_.moment(TimeForm::date, count * kDaySeconds, 0, 0);
-      return true;
-    }
-    const std::int64_t unit = type.scale == 3 ? 1000 : type.scale == 6 ? 1'000'000 : kSecondNanos;
-    const std::int64_t rest = count % unit, seconds = count / unit - (rest < 0 ? 1 : 0);
-    const bool of_day = type.kind == AvroKind::time;
-    if (seconds < (of_day ? 0 : kSecondsMin) || seconds > (of_day ? kDaySeconds - 1 : kSecondsMax))
-      return false;
-    const TimeForm dated = type.kind == AvroKind::timestamp ? TimeForm::instant : TimeForm::local;
-    out_.moment(of_day ? TimeForm::time : dated, seconds,
-                (rest < 0 ? rest + unit : rest) * (kSecondNanos / unit), type.scale);
     return true;
   }
 
@@ -194,8 +210,9 @@ class AvroReader {
            out_.close_map(entries);
   }
 
-  bool record(const AvroType& type, int depth) {
+  bool record(const AvroType& type, int depth, std::string_view type_name = {}) {
     out_.open('{');
+    if (!type_name.empty()) out_.name(kTypeKey).text(type_name);
     for (std::size_t i = 0; i < type.names.size(); ++i) {
       out_.name(type.names[i]);
       if (!value(type.children[i], depth)) return false;
@@ -209,13 +226,102 @@ class AvroReader {
   Output& out_;
 };
 
+// Its methods return nullopt for a type whose values are all `null`.
+class AvroDescriber {
+ public:
+  using Described = std::optional<lake::Column>;
+  AvroDescriber(const std::vector<AvroType>& types, Description& limits) : types_(types), limits_(limits) {}
+
+  Described describe(std::uint32_t row) {
+    const AvroType& type = types_[row];
+    if (type.kind == AvroKind::null) return std::nullopt;
+    if (type.kind == AvroKind::choice) return choice(type);
+    if (type.is_variable_decimal && limits_.logical())
+      return lake::schema_decimal(lake::kDecimalDigitsMax, lake::kVariableScale);
+    if (type.kind == AvroKind::record) return limits_.nested(&type, [&] { return record(type); });
+    if (type.kind != AvroKind::array && type.kind != AvroKind::map) return scalar(type);
+
+    return limits_.nested(&type, [&]() -> Described {
+      lake::Column contents = describe(type.children[0]).value_or(lake::schema_leaf(lake::ColumnType::json));
+      return (type.kind == AvroKind::array ? lake::schema_list : lake::schema_map)(std::move(contents));
+    });
+  }
+
+ private:
+  lake::Column scalar(const AvroType& type) const {
+    using enum lake::ColumnType;
+    if (const auto unit = type.time_count(limits_.logical()))
+      return lake::schema_leaf(lake::column_type_of(unit->form));
+    switch (type.kind) {
+      case AvroKind::boolean:
+        return lake::schema_leaf(boolean);
+      case AvroKind::integer:
+        return lake::schema_leaf(type.narrow ? int32 : int64);
+      case AvroKind::float32:
+        return lake::schema_leaf(float32);
+      case AvroKind::float64:
+        return lake::schema_leaf(float64);
+      case AvroKind::bytes:
+        return lake::schema_leaf(binary);
+      case AvroKind::decimal:
+        return lake::schema_decimal(type.precision, type.scale);
+      case AvroKind::big_decimal:
+        return lake::schema_decimal(lake::kDecimalDigitsMax, lake::kVariableScale);
+      default:
+        return lake::schema_leaf(type.name == lake::kZonedTimestamp ? timestamp : string);
+    }
+  }
+
+  Described record(const AvroType& type) {
+    std::vector<lake::Column> fields;
+    for (std::size_t i = 0; i < type.names.size() && limits_.take_part(); ++i)
+      if (auto field = describe(type.children[i]))
+        fields.push_back(lake::schema_field(type.names[i], *std::move(field), type.aliases.at(i)));
+    return lake::schema_struct(std::move(fields));
+  }
+
+  Described choice(const AvroType& type) {
+    const bool names_records = type.has_several_records && limits_.logical();
+    Described all;
+    for (std::size_t i = 0; i < type.children.size() && limits_.take_part(); ++i) {
+      const AvroType& branch = types_[type.children[i]];
+      if (names_records && branch.kind == AvroKind::record && branch.names.empty())
+        continue;  // only its name
+      auto one = describe(type.children[i]);
+      if (one) all = all ? lake::schema_union(*std::move(all), *one) : *std::move(one);
+    }
+    if (!names_records) return all;
+
+    lake::Column name = lake::schema_field(kTypeKey, lake::schema_leaf(lake::ColumnType::string));
+    name.name = "type";
+    const lake::Column named = lake::schema_struct({std::move(name)});
+    return all ? lake::schema_union(*std::move(all), named) : named;
+  }
+
+  const std::vector<AvroType>& types_;
+  Description& limits_;
+};
+
 class AvroDecoder final : public Decoder {
  public:
   AvroDecoder(std::vector<AvroType> types, std::size_t table_bytes)
       : types_(std::move(types)), table_bytes_(table_bytes) {
-    for (const AvroType& type : types_)
-      if (type.kind == AvroKind::record)
-        for (const std::string& name : type.names) count_field(name);
+    const auto is_kind = [this](std::uint32_t row, AvroKind kind) { return types_[row].kind == kind; };
+    for (AvroType& type : types_) {
+      if (type.kind == AvroKind::integer) type.connect_time = lake::connect_time_count(type.name);
+      if (type.kind != AvroKind::record) continue;
+      for (const std::string& name : type.names) count_field(name);
+      type.is_variable_decimal = type.name == lake::kVariableScaleDecimal && type.children.size() == 2 &&
+                                 is_kind(type.children[0], AvroKind::integer) &&
+                                 is_kind(type.children[1], AvroKind::bytes) && !types_[type.children[1]].size;
+    }
+
+    const auto is_object = [&](std::uint32_t row) {
+      return is_kind(row, AvroKind::record) && !types_[row].is_variable_decimal;
+    };
+    for (AvroType& type : types_)
+      type.has_several_records =
+          type.kind == AvroKind::choice && std::ranges::count_if(type.children, is_object) > 1;
   }
   std::size_t memory_bytes() const override { return 8 * table_bytes_; }
 
@@ -224,49 +330,11 @@ class AvroDecoder final : public Decoder {
   bool write(std::string_view body, Output& out) const override {
     return AvroReader(types_, body, out).value(root(), 0) && body.empty();
   }
-  void propose(std::string_view /*body*/, Proposal& proposal) const override { describe(root(), proposal); }
-
-  void describe(std::uint32_t row, Proposal& proposal) const {
-    using lake::ColumnType;
-    const AvroType& type = types_[row];
-    switch (type.kind) {
-      case AvroKind::null:
-      case AvroKind::bytes:
-      case AvroKind::array:
-      case AvroKind::map:
-        return;
-      case AvroKind::boolean:
-        return proposal.column(ColumnType::boolean);
-      case AvroKind::integer:
-        return proposal.column(ColumnType::int64);
-      case AvroKind::float32:
-      case AvroKind::float64:
-        return proposal.column(ColumnType::float64);
-      case AvroKind::timestamp:
-        return proposal.column(ColumnType::timestamp);
-      case AvroKind::big_decimal:
-        return proposal.column(ColumnType::decimal, lake::kDecimalDigitsMax, kProposedScale);
-      case AvroKind::decimal:
-        if (type.precision > lake::kDecimalDigitsMax) return proposal.column(ColumnType::string);
-        return proposal.column(ColumnType::decimal, type.precision, type.scale);
-      case AvroKind::choice: {
-        auto branches = type.children;
-        std::erase_if(branches,
-                      [this](std::uint32_t branch) { return types_[branch].kind == AvroKind::null; });
-        if (branches.size() == 1) describe(branches[0], proposal);
-        return;
-      }
-      case AvroKind::record:
-        for (std::size_t i = 0; i < type.names.size(); ++i)
-          proposal.field(&type, type.names[i],
-                         [this, child = type.children[i], &proposal] { describe(child, proposal); });
-        return;
-      default:
-        return proposal.column(ColumnType::string);
-    }
+  std::optional<lake::Column> describe_body(std::string_view /*body*/, Description& limits) const override {
+    return AvroDescriber(types_, limits).describe(root());
   }
 
-  const std::vector<AvroType> types_;
+  std::vector<AvroType> types_;
   const std::size_t table_bytes_;
 };
 

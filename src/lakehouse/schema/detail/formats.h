@@ -2,8 +2,8 @@
 #pragma once
 
 #include "schema/decoder.h"
+#include "schema/detail/description.h"
 #include "schema/detail/output.h"
-#include "schema/detail/proposal.h"
 
 namespace queen::schema {
 

@@ -1,27 +1,8 @@
 #include "schema/detail/output.h"
 
 #include <algorithm>
-#include <boost/multiprecision/cpp_int.hpp>
 
 namespace queen::schema {
-namespace {
-
-// Conversion to digits takes quadratic time. These limits admit PostgreSQL's NUMERIC(1000).
-constexpr std::size_t kDecimalBytesMax = 512;
-constexpr std::int64_t kScaleMax = 1000;
-
-template <class Unsigned>
-Unsigned magnitude_of(std::string_view bytes, bool negative) {
-  Unsigned value = 0;
-  for (const char byte : bytes) {
-    value *= 256U;
-    value += static_cast<std::uint8_t>(negative ? ~byte : byte);
-  }
-  if (negative) ++value;
-  return value;
-}
-
-}  // namespace
 
 Decoded Output::finish(bool complete) {
   if (complete && has_room()) return Decoded::ok;
@@ -70,37 +51,18 @@ bool Output::one_line(std::string_view json) {
 }
 
 bool Output::scaled(std::string_view unscaled, std::int64_t scale) {
-  if (!limit(unscaled.size() <= kDecimalBytesMax && scale >= -kScaleMax && scale <= kScaleMax)) return false;
-  const bool negative = !unscaled.empty() && (unscaled[0] & 0x80) != 0;
-  while (unscaled.starts_with(negative ? '\xFF' : '\0')) unscaled.remove_prefix(1);
-  std::string figures = unscaled.size() < sizeof(std::uint64_t)
-                            ? std::to_string(magnitude_of<std::uint64_t>(unscaled, negative))
-                            : magnitude_of<boost::multiprecision::cpp_int>(unscaled, negative).str();
-  const auto places = static_cast<std::size_t>(std::abs(scale));
-  if (scale > 0) {
-    if (figures.size() <= places) figures.insert(0, places + 1 - figures.size(), '0');
-    figures.insert(figures.size() - places, 1, '.');
-  } else if (figures != "0") {
-    figures.append(places, '0');
-  }
-  raw(negative ? "\"-" : "\"");
-  text_ += figures;
+  const auto figures = lake::decimal_text(unscaled, scale);
+  if (!limit(figures.has_value())) return false;
+  raw("\"");
+  text_ += *figures;
   text_ += '"';
   return true;
 }
 
-void Output::moment(TimeForm form, std::int64_t seconds, std::int64_t nanos, int places) {
-  constexpr std::size_t kDateBytes = 10, kDateTimeBytes = 19;
+void Output::moment(const lake::Moment& moment) {
   raw("\"");
-  const std::size_t begin = text_.size();
-  append_iso_micros(text_, seconds * 1'000'000);
-  text_.resize(begin + (form == TimeForm::date ? kDateBytes : kDateTimeBytes));
-  if (form == TimeForm::time) text_.erase(begin, kDateBytes + 1);
-  if (places > 0) {
-    text_ += '.';
-    text_.append(fmt::format_int(1'000'000'000 + nanos).data() + 1, static_cast<std::size_t>(places));
-  }
-  text_ += form == TimeForm::instant ? "Z\"" : "\"";
+  lake::append_moment(text_, moment);
+  text_ += '"';
 }
 
 bool Output::close_map(std::vector<Entry>& entries) {

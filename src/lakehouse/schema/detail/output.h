@@ -6,16 +6,13 @@
 #include <vector>
 
 #include "json/writer.h"
+#include "lake/logical_values.h"
 #include "schema/decoder.h"
 
 namespace queen::schema {
 
 inline constexpr int kDepthMax = 100;
 inline constexpr std::size_t kItemsMax = 1 << 20;
-// The years 1 to 9999, in seconds since the epoch.
-inline constexpr std::int64_t kSecondsMin = -62'135'596'800, kSecondsMax = 253'402'300'799;
-
-enum class TimeForm : std::uint8_t { instant, local, date, time };
 
 // A method that returns false has met damage or a limit, and the decoder must then stop.
 class Output : public JsonWriter {
@@ -25,8 +22,9 @@ class Output : public JsonWriter {
     std::uint32_t begin, value, end;
   };
 
-  Output(std::string& out, std::size_t bytes_max)
-      : JsonWriter(out), text_(out), start_(out.size()), bytes_max_(bytes_max) {}
+  Output(std::string& out, std::size_t bytes_max, Form form)
+      : JsonWriter(out), text_(out), start_(out.size()), bytes_max_(bytes_max), form_(form) {}
+  bool logical() const { return form_ == Form::logical; }
   // Takes back the output unless it is `complete` and within the limits.
   Decoded finish(bool complete);
 
@@ -44,8 +42,7 @@ class Output : public JsonWriter {
   bool one_line(std::string_view json);
   // `unscaled` is big-endian, in two's complement.
   bool scaled(std::string_view unscaled, std::int64_t scale);
-  // `seconds` is from kSecondsMin to kSecondsMax. Writes the first `places` of the nine digits of `nanos`.
-  void moment(TimeForm form, std::int64_t seconds, std::int64_t nanos, int places);
+  void moment(const lake::Moment& moment);
   template <class Float>
   void real(Float value) {
     char buffer[32];
@@ -78,6 +75,7 @@ class Output : public JsonWriter {
   std::string& text_;
   const std::size_t start_;
   const std::size_t bytes_max_;
+  const Form form_;
   std::size_t revisited_bytes_ = 0;
   bool too_large_ = false;
 };

@@ -6,8 +6,26 @@
 
 #include "base/strings.h"
 #include "base/text.h"
+#include "json/pointer.h"
 
 namespace queen::schema {
+namespace {
+
+// A flat list has fewer types than a description.
+void propose_for(const lake::Column& column, Proposal& proposal) {
+  using enum lake::ColumnType;
+  if (column.type <= decimal) proposal.column(column.type, column.precision, column.scale);
+  if (column.type == int32) proposal.column(int64);
+  if (column.type == float32) proposal.column(float64);
+  if (column.type == date || column.type == timestamp_ntz) proposal.column(string);
+  if (column.type != structure) return;
+
+  for (const lake::Column& field : column.fields)
+    if (const auto key = parse_json_pointer(field.pointer))
+      proposal.field(key->front(), [&field, &proposal] { propose_for(field, proposal); });
+}
+
+}  // namespace
 
 void Proposal::column(lake::ColumnType type, int precision, int scale) {
   const Place& place = places_[current_];
@@ -22,15 +40,13 @@ void Proposal::column(lake::ColumnType type, int precision, int scale) {
   }
 }
 
-void Proposal::field(const void* object, std::string_view name, std::function<void()> describe) {
+void Proposal::field(std::string_view name, std::function<void()> describe) {
   constexpr std::size_t kPlacesMax = 512;
   const Place& outer = places_[current_];
-  if (places_.size() == kPlacesMax || outer.objects.size() == lake::kPointerDepthMax ||
-      outer.pointer.size() + name.size() >= lake::kPointerBytesMax ||
-      std::ranges::count(outer.objects, object) > 0)
+  if (places_.size() == kPlacesMax || outer.depth == lake::kPointerDepthMax ||
+      outer.pointer.size() + name.size() >= lake::kPointerBytesMax)
     return;
-  Place place{outer.name + '_', outer.pointer + '/', outer.objects, std::move(describe)};
-  place.objects.push_back(object);
+  Place place{outer.name + '_', outer.pointer + '/', outer.depth + 1, std::move(describe)};
   for (const char c : name) {
     place.name += is_digit(c) || is_letter(c) ? c : '_';
     place.pointer += c == '~' ? "~0" : c == '/' ? "~1" : std::string_view(&c, 1);
@@ -41,6 +57,12 @@ void Proposal::field(const void* object, std::string_view name, std::function<vo
 lake::Columns Proposal::finish() {
   while (++current_ < places_.size() && columns_.size() < lake::kColumnsMax) places_[current_].describe();
   return std::move(columns_);
+}
+
+lake::Columns propose_columns(const lake::Column& description) {
+  Proposal proposal;
+  propose_for(description, proposal);
+  return proposal.finish();
 }
 
 }  // namespace queen::schema

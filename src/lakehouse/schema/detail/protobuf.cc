@@ -7,6 +7,7 @@
 #include <boost/container/small_vector.hpp>
 #include <map>
 
+#include "base/hash.h"
 #include "schema/detail/formats.h"
 #include "schema/detail/input.h"
 #include "schema/detail/proto_files.h"
@@ -66,22 +67,23 @@ std::string key_text(const ProtoField& field, std::uint64_t bits) {
 
 // How a message is written as JSON. With `unwrapped`, it is written as the value of its one field that is
 // set.
-enum class Form : std::uint8_t { object, unwrapped, timestamp, duration, decimal };
+enum class MessageForm : std::uint8_t { object, unwrapped, timestamp, duration, decimal };
 
 // What is worked out once for each type of message.
 struct Layout {
-  Form form = Form::object;
+  MessageForm form = MessageForm::object;
   std::vector<int> always;  // the indexes of the fields that are written even if they are absent
 };
 using Layouts = std::map<const pb::Descriptor*, Layout>;
 
-Form form_of(const pb::Descriptor& type) {
+MessageForm form_of(const pb::Descriptor& type) {
   const std::string_view file = type.file()->name();  // a document cannot replace these files
-  if (file == "google/protobuf/timestamp.proto") return Form::timestamp;
-  if (file == "google/protobuf/duration.proto") return Form::duration;
-  if (file == "confluent/type/decimal.proto") return Form::decimal;
-  return file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto" ? Form::unwrapped
-                                                                                            : Form::object;
+  if (file == "google/protobuf/timestamp.proto") return MessageForm::timestamp;
+  if (file == "google/protobuf/duration.proto") return MessageForm::duration;
+  if (file == "confluent/type/decimal.proto") return MessageForm::decimal;
+  return file == "google/protobuf/wrappers.proto" || file == "google/protobuf/struct.proto"
+             ? MessageForm::unwrapped
+             : MessageForm::object;
 }
 
 class ProtoReader {
@@ -184,8 +186,8 @@ class ProtoReader {
     if (!out_.limit(depth <= kDepthMax) || !list(type, parts, depth)) return false;
     arrange(type, begin);
     const Layout& layout = layouts_.at(&type);
-    const bool ok = layout.form == Form::object ? object(type, layout, begin, depth)
-                                                : well_known(type, layout.form, begin, depth);
+    const bool ok = layout.form == MessageForm::object ? object(type, layout, begin, depth)
+                                                       : well_known(type, layout.form, begin, depth);
     items_.resize(begin);
     return ok;
   }
@@ -205,21 +207,21 @@ class ProtoReader {
     return true;
   }
 
-  bool well_known(const pb::Descriptor& type, Form form, std::size_t begin, int depth) {
-    if (form == Form::unwrapped)
+  bool well_known(const pb::Descriptor& type, MessageForm form, std::size_t begin, int depth) {
+    if (form == MessageForm::unwrapped)
       return values(*type.field(begin < items_.size() ? items_[begin].field : 0), {begin, items_.size()},
                     depth);
     const Range first = run_of(0, begin), second = run_of(1, first.end);
-    if (form == Form::decimal)
+    if (form == MessageForm::decimal)
       return out_.scaled(last_of(first).bytes(),
                          static_cast<std::int32_t>(last_of(run_of(2, second.end)).bits));
     const auto seconds = static_cast<std::int64_t>(last_of(first).bits);
     const std::int64_t nanos = static_cast<std::int32_t>(last_of(second).bits);
     if (std::abs(nanos) > 999'999'999) return false;
     const int places = nanos == 0 ? 0 : nanos % 1'000'000 == 0 ? 3 : nanos % 1000 == 0 ? 6 : 9;
-    if (form == Form::timestamp) {
-      if (seconds < kSecondsMin || seconds > kSecondsMax || nanos < 0) return false;
-      out_.moment(TimeForm::instant, seconds, nanos, places);
+    if (form == MessageForm::timestamp) {
+      if (seconds < lake::kSecondsMin || seconds > lake::kSecondsMax || nanos < 0) return false;
+      out_.moment({.form = lake::TimeForm::instant, .seconds = seconds, .nanos = nanos, .digits = places});
       return true;
     }
     if ((seconds < 0 && nanos > 0) || (seconds > 0 && nanos < 0)) return false;
@@ -314,6 +316,73 @@ class ProtoReader {
       items_;  // of the current message, after those of the ones around it
 };
 
+class ProtoDescriber {
+ public:
+  explicit ProtoDescriber(Description& limits) : limits_(limits) {}
+
+  lake::Column message(const pb::Descriptor& type) {
+    switch (form_of(type)) {
+      case MessageForm::timestamp:
+        return lake::schema_leaf(lake::ColumnType::timestamp);
+      case MessageForm::duration:
+        return lake::schema_leaf(lake::ColumnType::string);
+      case MessageForm::decimal:
+        return lake::schema_decimal(lake::kDecimalDigitsMax, lake::kVariableScale);
+      case MessageForm::unwrapped: {
+        const bool is_wrapper = type.field_count() == 1 && !type.field(0)->is_repeated();
+        return is_wrapper ? single(*type.field(0)) : lake::schema_leaf(lake::ColumnType::json);
+      }
+      default:
+        return limits_.nested(&type, [&] { return object(type); });
+    }
+  }
+
+ private:
+  // A field keeps its number when it is renamed.
+  lake::Column object(const pb::Descriptor& type) {
+    const std::uint64_t message = xxh3_64(std::string_view(type.full_name()));
+    std::vector<lake::Column> fields;
+    for (int i = 0; i < type.field_count() && limits_.take_part(); ++i) {
+      const ProtoField& field = *type.field(i);
+      fields.push_back(lake::schema_field(field.name(), values(field)));
+      fields.back().inferred->tag = fmt::format("{:x}:{}", message, field.number());
+    }
+    return lake::schema_struct(std::move(fields));
+  }
+
+  lake::Column values(const ProtoField& field) {
+    if (!field.is_repeated()) return single(field);
+    return limits_.nested(&field, [&] {
+      return field.is_map() ? lake::schema_map(single(*field.message_type()->field(1)))
+                            : lake::schema_list(single(field));
+    });
+  }
+
+  lake::Column single(const ProtoField& field) {
+    using enum lake::ColumnType;
+    constexpr int kUint64Digits = 20;
+    switch (field.cpp_type()) {
+      case ProtoField::CPPTYPE_MESSAGE:
+        return message(*field.message_type());
+      case ProtoField::CPPTYPE_BOOL:
+        return lake::schema_leaf(boolean);
+      case ProtoField::CPPTYPE_FLOAT:
+        return lake::schema_leaf(float32);
+      case ProtoField::CPPTYPE_DOUBLE:
+        return lake::schema_leaf(float64);
+      case ProtoField::CPPTYPE_STRING:
+      case ProtoField::CPPTYPE_ENUM:
+        return lake::schema_leaf(field.type() == ProtoField::TYPE_BYTES ? binary : string);
+      case ProtoField::CPPTYPE_UINT64:
+        return lake::schema_decimal(kUint64Digits, 0);
+      default:
+        return lake::schema_leaf(field.cpp_type() == ProtoField::CPPTYPE_INT32 ? int32 : int64);
+    }
+  }
+
+  Description& limits_;
+};
+
 class ProtobufDecoder final : public Decoder {
  public:
   Status build(const Document& document) {
@@ -341,6 +410,12 @@ class ProtobufDecoder final : public Decoder {
   }
   std::size_t memory_bytes() const override { return files_.memory_bytes; }
 
+  std::string_view type_prefix(std::string_view value) const override {
+    std::string_view body = value.substr(kPrefixBytes);
+    select(body);
+    return value.substr(0, value.size() - body.size());
+  }
+
  private:
   // Consumes the message indexes: a count and a path through the nested messages. No path means the first.
   const pb::Descriptor* select(std::string_view& body) const {
@@ -360,47 +435,10 @@ class ProtobufDecoder final : public Decoder {
     return type != nullptr && ProtoReader(layouts_, out).read(*type, body);
   }
 
-  void propose(std::string_view body, Proposal& proposal) const override {
+  std::optional<lake::Column> describe_body(std::string_view body, Description& limits) const override {
     if (body.empty()) body = {"\0", 1};
-    if (const pb::Descriptor* type = select(body)) describe(*type, proposal);
-  }
-
-  static void describe(const pb::Descriptor& type, Proposal& proposal) {
-    switch (form_of(type)) {
-      case Form::timestamp:
-        return proposal.column(lake::ColumnType::timestamp);
-      case Form::duration:
-        return proposal.column(lake::ColumnType::string);
-      case Form::decimal:
-        return proposal.column(lake::ColumnType::decimal, lake::kDecimalDigitsMax, kProposedScale);
-      case Form::unwrapped:
-        if (type.field_count() == 1) describe(*type.field(0), proposal);
-        return;
-      case Form::object:
-        for (int i = 0; i < type.field_count(); ++i)
-          proposal.field(&type, type.field(i)->name(),
-                         [field = type.field(i), &proposal] { describe(*field, proposal); });
-    }
-  }
-
-  static void describe(const ProtoField& field, Proposal& proposal) {
-    if (field.is_repeated() || field.type() == ProtoField::TYPE_BYTES) return;
-    switch (field.cpp_type()) {
-      case ProtoField::CPPTYPE_MESSAGE:
-        return describe(*field.message_type(), proposal);
-      case ProtoField::CPPTYPE_BOOL:
-        return proposal.column(lake::ColumnType::boolean);
-      case ProtoField::CPPTYPE_FLOAT:
-      case ProtoField::CPPTYPE_DOUBLE:
-        return proposal.column(lake::ColumnType::float64);
-      case ProtoField::CPPTYPE_STRING:
-      case ProtoField::CPPTYPE_ENUM:
-        return proposal.column(lake::ColumnType::string);
-      case ProtoField::CPPTYPE_UINT64:
-        return proposal.column(lake::ColumnType::decimal, 20, 0);
-      default:
-        return proposal.column(lake::ColumnType::int64);
-    }
+    const pb::Descriptor* type = select(body);
+    return type != nullptr ? std::optional(ProtoDescriber(limits).message(*type)) : std::nullopt;
   }
 
   pb::DescriptorPool pool_;

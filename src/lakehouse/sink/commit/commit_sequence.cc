@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <functional>
 #include <map>
-#include <numeric>
 #include <set>
 #include <span>
 #include <string>
@@ -14,10 +13,11 @@
 #include <vector>
 
 #include "base/invariant.h"
-#include "lake/columns.h"
+#include "lake/inference.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/bucket/last_window.h"
 #include "sink/bucket/stored_window.h"
+#include "sink/commit/window_columns.h"
 #include "sink/context/on_builder.h"
 #include "sink/context/sink_context.h"
 #include "sink/erasure/erased_offsets.h"
@@ -81,6 +81,7 @@ void add_earlier_attempt(Manifest& manifest, const UploadAction& action,
   OffsetRanges present;
   for (const auto& [partition, object] : kept) {
     add_object(manifest, object.entry);
+    manifest.objects.back().other_columns = manifest.columns.is_tree();
     if (manifest.decoding) manifest.decoding->undecoded += object.undecoded;
     append_ranges(present, object.offsets);
     if (!object.min_ts) continue;
@@ -127,42 +128,12 @@ const StoredObject* find_shorter_object(const WindowPlan& plan,
   return nullptr;
 }
 
-// Parses the user-defined columns in the KV row in `read`, and fails unless they are a valid schema evolution
-// of `current`. A missing row stands for no columns.
-Result<lake::Columns> accept_columns(const machine::KvOpOutcome& read, const lake::Columns& current) {
-  auto wanted = read.row ? parse_columns_document(read.row->value) : lake::Columns();
-  if (!wanted) return wanted;
-  if (auto status = lake::check_evolution(current, *wanted); !status) return std::move(status).error();
-  return wanted;
-}
-
-void set_columns_warning(QueueContext& context, std::string warning) {
-  if (warning != context.row.columns_warning && !warning.empty())
-    context.log.warn("columns_ignored", {{"reason", warning}});
-  context.row.columns_warning = std::move(warning);
-}
-
-// Returns the user-defined table columns for the next upload: those that the user has stored in the KV store,
-// if they are a valid schema evolution of `current`. Otherwise returns `current`, and says why in the queue's
-// status. Retries transient errors.
-Task<tl::expected<lake::Columns, RunStop>> choose_columns(QueueContext& context, Lease& lease,
-                                                          lake::Columns current) {
-  const std::string key = columns_key(context.queue);
-  using Chosen = tl::expected<lake::Columns, RunStop>;
-  const auto attempt = [&]() -> Attempt<Chosen> {
-    if (lease.lost()) co_return tl::unexpected(lost_lease());
-    const auto response = co_await context.sink.calls.kv_one(kv_get(key));
-    if (response) {
-      auto wanted = accept_columns(*response, current);
-      set_columns_warning(
-          context, wanted ? "" : fmt::format("the KV row {} is ignored: {}", key, wanted.error().what));
-      co_return Chosen(std::move(wanted).value_or(std::move(current)));
-    }
-    if (auto stop = call_failed(context, "kv_failed", "kv columns", response.error()))
-      co_return tl::unexpected(*stop);
-    co_return TryAgain{response.error().retry_after_us};
+bool needs_new_fill(const lake::Columns& current, const lake::Columns& next) {
+  const auto is_new = [&current](const lake::RevisionRange& range) {
+    return range.before > current.revision;
   };
-  co_return co_await context.interrupt.retry<Chosen>(context.sink.random, attempt);
+  return next.is_tree() && next.revision != current.revision &&
+         std::ranges::any_of(lake::unfilled_revisions(next), is_new);
 }
 
 constexpr int kCheckpointAttempts = 3;
@@ -179,8 +150,8 @@ void CommitSequence::restored(const Restored& restored) {
   restored_at_us_ = context_.now_us();
   lost_ = restored.lost;
   if (restored.point.committed) pointer_ = *restored.point.committed;
-  context_.row.misfits = pointer_.total_misfits();
-  context_.row.undecoded = pointer_.decoding.undecoded;
+  show_pointer();
+  context_.schedule.filled_revision = 0;  // a redo may add objects with other columns
 
   if (restored.point.checkpoint) checkpoint_k_ = restored.point.checkpoint->k;
   context_.parts_from_k = restored.point.checkpoint ? restored.point.checkpoint->parts_from_k() : 0;
@@ -193,6 +164,12 @@ void CommitSequence::restored(const Restored& restored) {
     // from the count twice.
     lost_.ranges = subtract(lost_.ranges, redo_lost_);
   }
+}
+
+void CommitSequence::show_pointer() {
+  context_.row.misfits = pointer_.misfits.values();
+  context_.row.undecoded = pointer_.decoding.undecoded;
+  context_.row.columns = describe_columns(pointer_);
 }
 
 void CommitSequence::adopt(const Manifest& manifest) {
@@ -221,14 +198,14 @@ std::optional<RunStop> CommitSequence::check_redo_supported(const Intent& intent
 Task<std::optional<RunStop>> CommitSequence::fenced_put(const char* what, std::string key, std::string value,
                                                         std::optional<std::uint64_t> expect,
                                                         std::uint64_t* version,
-                                                        std::optional<machine::KvOp> also) {
+                                                        std::vector<machine::KvOp> also) {
   using Stop = std::optional<RunStop>;
   const auto attempt = [&]() -> Attempt<Stop> {
     if (lease_.lost()) co_return lost_lease();
 
     std::vector<machine::KvOp> ops{expect ? kv_put_required(key, value, std::nullopt, *expect)
                                           : kv_put(key, value, std::nullopt)};
-    if (also) ops.push_back(*also);
+    ops.insert(ops.end(), also.begin(), also.end());
     const std::uint64_t rolled_back = lease_.batches_rolled_back();
     auto written = co_await lease_.write_fenced(std::move(ops));
     if (lease_.batches_rolled_back() > rolled_back)
@@ -366,6 +343,28 @@ Task<std::optional<RunStop>> CommitSequence::write_baseline(Baseline baseline) {
   co_return co_await fenced_put("kv baseline", first, encode_baseline(baseline), 0);
 }
 
+// The declared columns decide how values are decoded, and the decoded values which columns are inferred.
+Task<std::optional<RunStop>> CommitSequence::choose_parquet_format(const WindowPlan& plan,
+                                                                   WindowFormat& format) {
+  const SchemaBytes schema_bytes = [this] { return table_.schema_bytes(); };
+  auto declared = co_await read_declared_columns(context_, lease_, pointer_, schema_bytes);
+  if (!declared) co_return std::move(declared.error());
+  format.columns = std::move(*declared);
+
+  auto decoder = co_await choose_decoder(context_, lease_, plan, format, schema_lookups_);
+  if (!decoder) co_return std::move(decoder.error());
+  decoder_ = std::move(*decoder);
+
+  if (format.columns.automatic) {
+    auto inferred = co_await infer_window_columns(context_, lease_, plan, format.columns,
+                                                  decoder_ ? &*decoder_ : nullptr, schema_bytes);
+    if (!inferred) co_return std::move(inferred.error());
+    format.columns = std::move(*inferred);
+  }
+  format.identity_columns = context_.sink.calls.reads_beyond_retention(context_.queue);
+  co_return std::nullopt;
+}
+
 Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   INVARIANT(action.bounds.k == pointer_.k + 1, "the intent of window {} follows window {}", action.bounds.k,
             pointer_.k);
@@ -376,13 +375,8 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
   context_.set_state(QueueState::intent);
   WindowFormat format{.kind = context_.sink.unit.kind, .layout = context_.sink.unit.layout};
   if (format.kind.format == lake::Format::parquet) {
-    auto decoder = co_await choose_decoder(context_, lease_, *action.plan, format, schema_lookups_);
-    if (!decoder) co_return std::move(decoder.error());
-    decoder_ = std::move(*decoder);
-    auto columns = co_await choose_columns(context_, lease_, pointer_.columns);
-    if (!columns) co_return std::move(columns.error());
-    format.columns = std::move(*columns);
-    format.identity_columns = context_.sink.calls.reads_beyond_retention(context_.queue);
+    auto stop = co_await choose_parquet_format(*action.plan, format);
+    if (stop) co_return stop;
   }
 
   const std::string writer = lake::writer_string(format.kind, context_.sink.version);
@@ -394,16 +388,20 @@ Task<std::optional<RunStop>> CommitSequence::write_intent(IntentAction action) {
                                  .offsets = std::move(action.offsets),
                                  .lost_ranges = action.lost_ranges};
 
-  auto stop = co_await store_intent(encode(intent));
+  auto stop = co_await store_intent(encode(intent), intent.tree, intent.columns);
   if (stop) co_return stop;
   format_ = std::move(format);
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
   co_return std::nullopt;
 }
 
-Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value) {
+// Also stores `columns`, if they are a `tree` of a new revision.
+Task<std::optional<RunStop>> CommitSequence::store_intent(std::string value, std::optional<int> tree,
+                                                          std::string_view columns) {
+  std::vector<machine::KvOp> also;
+  if (tree && *tree != pointer_.columns.revision) put_tree_row(context_, *tree, std::string(columns), also);
   const std::string key = intent_key(context_.sink.unit.sink, context_.queue);
-  return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_);
+  return fenced_put("kv intent", key, std::move(value), intent_version_, &intent_version_, std::move(also));
 }
 
 // Returns the initial manifest of an upload. It lists only the objects that are kept from an interrupted
@@ -464,7 +462,6 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
     if (stop) co_return stop;
 
     add_object(manifest, std::move(built->entry));
-    for (std::size_t i = 0; i < built->misfits.size(); ++i) manifest.misfits[i] += built->misfits[i];
     if (index == 0 && maybe_crash(CrashPoint::mid_upload)) co_return crashed(CrashPoint::mid_upload);
   }
 
@@ -591,7 +588,7 @@ Task<std::optional<RunStop>> CommitSequence::prepare_redo(const UploadAction& ac
   // this attempt's PUTs to end, and one of them could replace a committed object.
   Intent marked = intent;
   marked.details.other_writer = true;
-  co_return co_await store_intent(encode(marked));
+  co_return co_await store_intent(encode(marked), std::nullopt, "");
 }
 
 Task<std::optional<RunStop>> CommitSequence::upload(UploadAction action, bool& adopted) {
@@ -658,6 +655,9 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
     next.decoding = {std::max(next.decoding.schema_row, window->schema_row),
                      next.decoding.undecoded + window->undecoded};
 
+  // A column that has been found wrong gives wrong sums until it is repaired, so that does not wait.
+  if (pointer_.k > 0 && needs_new_fill(pointer_.columns, next.columns)) context_.maintenance_wanted = true;
+
   if (context_.sink.unit.table == TableFormat::iceberg) {
     auto table = co_await table_.append(pointer_, manifest);
     if (!table) co_return std::move(table.error());
@@ -697,7 +697,7 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   std::optional<RunStop> stop;
   if (redo == Redo::no) {
     INVARIANT(intent.k == pointer_.k + 1, "maintenance window {} follows window {}", intent.k, pointer_.k);
-    stop = co_await store_intent(encode(intent));
+    stop = co_await store_intent(encode(intent), intent.tree, intent.columns);
   }
   if (stop) co_return stop;
   if (maybe_crash(CrashPoint::after_intent)) co_return crashed(CrashPoint::after_intent);
@@ -712,6 +712,7 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
   next.manifest = manifest_key(path, intent.k);
   next.records = next.bytes = 0;
   next.committed_at_ms = context_.sink.executor.clock().wall_us() / 1000;
+  if (intent.misfits) next.misfits = Misfits::of(*intent.misfits);
   next.advance_columns(window.columns, {});
   next.inventory = intent.inventory;
   next.expired_before = intent.expired_before;
@@ -740,17 +741,20 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
 Task<std::optional<RunStop>> CommitSequence::write_pointer(Committed next, std::optional<LossCount> lost) {
   const std::string key = committed_key(context_.sink.unit.sink, context_.queue);
   const std::string value = encode(next);
-  std::optional<machine::KvOp> count;
+  std::vector<machine::KvOp> also;
   if (lost)
-    count = kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt);
+    also.push_back(
+        kv_put(loss_total_key(context_.sink.unit.sink, context_.queue), encode(*lost), std::nullopt));
+  if (const lake::Columns& former = pointer_.columns;
+      former.is_tree() && former.revision != next.columns.revision)
+    delete_tree_row(context_, former.revision, lake::encode_columns(former), also);
   auto stop =
-      co_await fenced_put("kv commit", key, value, committed_version_, &committed_version_, std::move(count));
+      co_await fenced_put("kv commit", key, value, committed_version_, &committed_version_, std::move(also));
   if (stop) co_return stop;
 
   if (lost) loss_count_stored(std::move(*lost));
   pointer_ = std::move(next);
-  context_.row.misfits = pointer_.total_misfits();
-  context_.row.undecoded = pointer_.decoding.undecoded;
+  show_pointer();
   co_return std::nullopt;
 }
 
@@ -790,13 +794,12 @@ void CommitSequence::committed(const EngineStatus& status) {
   row.windows_committed += 1;
   row.records += done.records;
   row.bytes += done.bytes;
-  const std::uint64_t misfits = std::reduce(done.misfits.begin(), done.misfits.end());
   if (checkpoint_k_) row.checkpoint_age_windows = status.k - std::min(status.k, *checkpoint_k_);
   context_.sink.shared.metrics.count_window(context_.sink.tenant, context_.queue,
                                             lake::parse_format(done.format).value_or(lake::Format::jsonl),
                                             {.records = done.records,
                                              .bytes = done.bytes,
-                                             .misfits = misfits,
+                                             .misfits = done.misfits.values(),
                                              .undecoded = done.decoding ? done.decoding->undecoded : 0});
 
   const double lag = static_cast<double>(status.lag_us.value_or(0)) / 1e6;

@@ -175,14 +175,17 @@ class CommitSequence {
   Task<std::optional<RunStop>> fenced_put(const char* what, std::string key, std::string value,
                                           std::optional<std::uint64_t> expect,
                                           std::uint64_t* version = nullptr,
-                                          std::optional<machine::KvOp> also = std::nullopt);
+                                          std::vector<machine::KvOp> also = {});
   Task<void> delay_at_boundary(const UploadAction& action);
 
   Manifest manifest_before_upload(const UploadAction& action, const Upload& upload);
   Task<std::optional<RunStop>> put_objects(UploadAction action, Upload upload);
   Task<std::optional<RunStop>> put_manifest(Manifest manifest, ObjectSpec spec);
-  Task<std::optional<RunStop>> store_intent(std::string value);
+  Task<std::optional<RunStop>> choose_parquet_format(const WindowPlan& plan, WindowFormat& format);
+  Task<std::optional<RunStop>> store_intent(std::string value, std::optional<int> tree,
+                                            std::string_view columns);
   Task<std::optional<RunStop>> write_pointer(Committed next, std::optional<LossCount> lost = std::nullopt);
+  void show_pointer();
 
   LossCount loss_count_with(std::uint64_t uncommitted) const;
   void forget_erased_losses(const WindowEngine& engine);

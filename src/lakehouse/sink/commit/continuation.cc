@@ -9,6 +9,7 @@
 #include "machine/model/system_namespaces.h"
 #include "sink/bucket/stored_window.h"
 #include "sink/commit/log_comparison.h"
+#include "sink/format/columns_row.h"
 #include "sink/format/live_files.h"
 #include "sink/registry/schema_lookup.h"
 
@@ -47,6 +48,21 @@ Result<lake::Columns> rebase_columns(lake::Columns wanted, const lake::Columns& 
   const auto next = lake::evolve_columns(current, std::move(wanted));
   // Encoding the columns and parsing them again checks their size limits.
   return next ? parse_columns_document(encode_columns_document(*next)) : next;
+}
+
+// The same for a lake whose columns are a tree.
+lake::Declarations rebase_declarations(lake::Declarations wanted, const lake::Declarations& seen,
+                                       const lake::Declarations& current) {
+  const auto keep_unseen = [](auto& into, const auto& known, const auto& all, const auto& identity) {
+    for (const auto& one : all)
+      if (std::ranges::count(known, std::invoke(identity, one), identity) == 0 &&
+          std::ranges::count(into, std::invoke(identity, one), identity) == 0)
+        into.push_back(one);
+  };
+  keep_unseen(wanted.columns, seen.columns, current.columns, &lake::Column::name);
+  keep_unseen(wanted.overrides.types, seen.overrides.types, current.overrides.types, &lake::Column::pointer);
+  keep_unseen(wanted.overrides.ignored, seen.overrides.ignored, current.overrides.ignored, std::identity());
+  return wanted;
 }
 
 class Continuation {
@@ -139,7 +155,7 @@ class Continuation {
     pointer_.committed_at_ms = last->committed_at_us / 1000;
     if (last->format == lake::name_of(lake::Format::parquet) && pointer_.columns != last->columns) {
       pointer_.columns = last->columns;
-      pointer_.misfits.clear();
+      pointer_.misfits.clear();  // maintenance counts them again
     }
     pointer_.message_columns = last->message_columns;
     pointer_.inventory = last->inventory;
@@ -199,7 +215,7 @@ class Continuation {
           *key, "it has no manifest, and is not of the next window with the current settings; remove it");
 
     WindowFormat format{unit().kind, unit().layout};
-    if (format.kind.format == lake::Format::parquet) format.columns = pointer_.columns;
+    if (format.kind.format == lake::Format::parquet) format.columns = columns_of_unfinished_window();
     if (unit().decodes(context_.queue) && pointer_.decoding.schema_row > 0)
       format.decoding = Decoding{context_.sink.schemas->source(), pointer_.decoding.schema_row,
                                  json_bytes_max(context_.sink.node)};
@@ -211,6 +227,19 @@ class Continuation {
                             .offsets = {},
                             .other_writer = true};
     co_return std::nullopt;
+  }
+
+  // The objects of an unfinished window may have new automatic columns. Their ids are skipped, because a
+  // later column with such an id would show the values of another field.
+  lake::Columns columns_of_unfinished_window() const {
+    constexpr int kWindowIdsMax = 1 << 20;
+    const bool may_be_tree =
+        pointer_.columns.is_tree() ||
+        (wants_automatic_columns({}, unit().columns, pointer_) && !context_.sink.calls.why_no_trees());
+    if (!may_be_tree) return pointer_.columns;
+    lake::Columns next = lake::next_tree(pointer_.columns);
+    next.last_id += kWindowIdsMax;
+    return lake::validate_columns(next) ? next : pointer_.columns;
   }
 
   // Fails if `queenctl lake restore` has pushed a lake's records into this broker, because the sink would
@@ -345,9 +374,38 @@ class Continuation {
           kv_put(loss_total_key(unit().sink, context_.queue, Loss::skipped), encode(skipped), std::nullopt));
   }
 
+  void replace_tree_rows() {
+    using Trees = std::map<int, std::string>;
+    const auto trees_of = [](const lake::Columns& columns) {
+      return columns.is_tree() ? Trees{{columns.revision, lake::encode_columns(columns)}} : Trees();
+    };
+    const auto add_pending = [](Trees& trees, const auto& intent) {
+      if (intent && intent->tree && !intent->columns.empty()) trees.emplace(*intent->tree, intent->columns);
+    };
+    Trees former = trees_of(old_.columns), next = trees_of(pointer_.columns);
+    add_pending(former, stored_.point.intent);
+    add_pending(former, stored_.maintenance);
+    add_pending(next, unfinished_);
+
+    // The two histories may have given one revision to different trees, so the new rows overwrite.
+    std::int64_t bytes = 0;
+    for (const auto& [revision, tree] : former) {
+      bytes -= std::ssize(tree);
+      if (!next.contains(revision))
+        ops_.push_back(kv_delete(tree_key(unit().sink, context_.queue, revision), std::nullopt));
+    }
+    for (const auto& [revision, tree] : next) {
+      bytes += std::ssize(tree);
+      ops_.push_back(kv_put(tree_key(unit().sink, context_.queue, revision), tree, std::nullopt));
+    }
+    if (bytes != 0) ops_.push_back(kv_increment(std::string(kTreeBytesKey), bytes));
+  }
+
   void replace_documents() {
     pointer_.continued_k = pointer_.k;
     pointer_.abandoned.push_back(abandoned_);
+
+    replace_tree_rows();
 
     const std::string intent = intent_key(unit().sink, context_.queue);
     ops_.push_back(unfinished_ ? kv_put(intent, encode(*unfinished_), std::nullopt)
@@ -369,19 +427,46 @@ class Continuation {
     if (!read) co_return RunStop{QueueState::fenced, format_error("kv continue", read.error())};
 
     const machine::KvFound row = read->row.value_or(machine::KvFound());
-    auto next = parse_columns_document(row.value);
-    if (next && row.updated_at >= abandoned_.to)
-      next = rebase_columns(*next, seen, pointer_.columns);
-    else if (!next || !lake::check_evolution(pointer_.columns, *next))
-      next = pointer_.columns;
-    if (!next)
+    ColumnsRow next = parse_columns_row(row.value).value_or(ColumnsRow());
+    const bool is_newer = row.updated_at >= abandoned_.to && parse_columns_row(row.value);
+    const Status rebased = pointer_.columns.is_tree() || (is_newer && !next.flat)
+                               ? rebase_on_tree(next, is_newer)
+                               : rebase_on_list(next, is_newer);
+    if (!rebased)
       co_return RunStop{QueueState::failed,
                         "the lake cannot be continued until the typed columns that were set after the "
                         "restore fit those of its table: " +
-                            next.error().what};
+                            rebased.error().what};
 
-    ops_.push_back(kv_put_required(key, encode_columns_document(*next), std::nullopt, row.version));
+    ops_.push_back(kv_put_required(key, encode(next), std::nullopt, row.version));
     co_return std::nullopt;
+  }
+
+  // `is_newer` says that the row was written after the restore, and not restored from the backup.
+  Status rebase_on_list(ColumnsRow& row, bool is_newer) const {
+    if (is_newer) {
+      auto rebased = rebase_columns(*row.flat, old_.columns, pointer_.columns);
+      if (!rebased) return std::move(rebased).error();
+      row.flat = *std::move(rebased);
+    } else if (!row.flat || !lake::check_evolution(pointer_.columns, *row.flat)) {
+      row.flat = pointer_.columns;
+    }
+    return {};
+  }
+
+  Status rebase_on_tree(ColumnsRow& row, bool is_newer) const {
+    const lake::Declarations current = lake::declarations_of(pointer_.columns);
+    row.flat.reset();
+    row.declared =
+        is_newer ? rebase_declarations(row.declared, lake::declarations_of(old_.columns), current) : current;
+
+    // The restored row and the settings do not show if the queue's mode was changed after the backup.
+    const bool keeps_mode = is_newer && row.automatic;
+    if (!keeps_mode && wants_automatic_columns(row, unit().columns, pointer_) != pointer_.columns.automatic)
+      row.automatic = pointer_.columns.automatic;
+
+    const auto valid = parse_columns_row(encode(row));
+    return valid ? Status() : valid.error();
   }
 
   // Deletes the Iceberg table's retention setting if it was restored from the backup rather than set since.

@@ -16,6 +16,7 @@
 #include "sink/commit/continuation.h"
 #include "sink/commit/log_comparison.h"
 #include "sink/commit/tombstones.h"
+#include "sink/commit/window_columns.h"
 #include "sink/format/json_limit.h"
 #include "sink/window/partition_table.h"
 
@@ -88,6 +89,33 @@ std::optional<RunStop> load_pointers(QueueContext& context, const Rows& rows, Re
   if (out.maintenance && !(out.point.committed && out.maintenance->k == out.point.committed->k + 1))
     out.maintenance.reset();
   return std::nullopt;
+}
+
+// Reads the trees of columns that the pointer and a pending intent name. The tree of an intent is checked
+// when its window is redone.
+Task<std::optional<RunStop>> load_trees(QueueContext& context, Lease& lease, Restored& out) {
+  std::optional<Committed>& pointer = out.point.committed;
+  if (pointer && pointer->columns.is_tree()) {
+    const auto row = co_await read_tree_row(context, lease, pointer->columns.revision);
+    if (!row) co_return row.error();
+    if (const Status loaded = pointer->load_tree(*row); !loaded)
+      co_return RunStop{QueueState::failed, loaded.error().what + "; restore it from the last manifest"};
+  }
+
+  std::optional<Intent>& intent = out.point.intent;
+  const bool is_pending = intent && intent->bounds.k == (pointer ? pointer->k : 0) + 1;
+  std::optional<int> tree = is_pending ? intent->tree : std::nullopt;
+  if (out.maintenance && out.maintenance->tree) tree = *out.maintenance->tree;
+  if (!tree) co_return std::nullopt;
+
+  auto row = co_await read_tree_row(context, lease, *tree);
+  if (!row) co_return std::move(row.error());
+  if (row->empty())
+    co_return RunStop{QueueState::failed,
+                      fmt::format("the intent names the KV row {}, which is missing",
+                                  tree_key(context.sink.unit.sink, context.queue, *tree))};
+  (out.maintenance ? out.maintenance->columns : intent->columns) = std::move(*row);
+  co_return std::nullopt;
 }
 
 std::optional<RunStop> load_start(const Rows& rows, const std::string& key,
@@ -558,6 +586,8 @@ Task<tl::expected<Restored, RunStop>> restore(QueueContext& context, Lease& leas
   auto rows = co_await read_pointers(context, lease);
   if (!rows) co_return tl::unexpected(std::move(rows.error()));
   if (auto corrupt = load_pointers(context, *rows, out)) co_return tl::unexpected(std::move(*corrupt));
+  auto unreadable = co_await load_trees(context, lease, out);
+  if (unreadable) co_return tl::unexpected(std::move(*unreadable));
   load_loss_count(context, *rows, out);
   load_coverage(context, *rows, out);
 

@@ -227,6 +227,7 @@ UnitSettings read_lake_defaults(Reader& in) {
   unit.kind.format = lake::Format::parquet;
   unit.table = TableFormat::iceberg;
   unit.maintenance = true;
+  unit.columns = ColumnMode::new_tables;
   unit.start = StartFrom::earliest;
 
   if (is_lake_url(setting)) {
@@ -362,6 +363,17 @@ void read_table(Reader& in, UnitSettings& unit) {
               in.label("QUEEN_S3_PREFIX"), unit.prefix);
 }
 
+void read_columns(Reader& in, UnitSettings& unit) {
+  using enum ColumnMode;
+  const Setting& columns = in.choice(
+      unit.columns, "QUEEN_S3_COLUMNS",
+      {"a mode", {{"manual", manual}, {"auto", automatic}, {"new", new_tables}}},
+      "Whether each field of the payloads gets a column; new means auto for tables that do not exist "
+      "yet. Requires the format parquet.");
+  if (columns.is_set() && unit.columns != manual && unit.kind.format != lake::Format::parquet)
+    in.reject(columns, "requires Parquet: set {}=parquet", in.label("QUEEN_S3_FORMAT"));
+}
+
 void read_decoded_queues(Reader& in, UnitSettings& unit) {
   Setting& queues = in.text("QUEEN_S3_DECODE_QUEUES", "The queues whose values the sink decodes.", "*");
   queues.accepted = "comma list, or *";
@@ -480,7 +492,8 @@ std::string_view name_of(CrashPoint point) {
 UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSettings unit) {
   using enum StartFrom;
   read_queues(in, queues, unit);
-  for (const auto read : {read_destination, unless_directory<read_sse>, read_format, read_align, read_table})
+  for (const auto read :
+       {read_destination, unless_directory<read_sse>, read_format, read_align, read_table, read_columns})
     read(in, unit);
 
   in.choice(unit.start, "QUEEN_S3_START",
@@ -608,6 +621,8 @@ std::string start_line(const UnitSettings& unit, const NodeSettings& node, std::
                      start_text(unit.start));
   if (unit.table != TableFormat::none) out += fmt::format(" table={}", name_of(unit.table));
   if (unit.maintenance) out += " maintenance=true";
+  if (unit.columns != ColumnMode::manual)
+    out += unit.columns == ColumnMode::automatic ? " columns=auto" : " columns=new";
   if (!unit.glue.database.empty()) out += fmt::format(" glue={}/{}", unit.glue.endpoint, unit.glue.database);
   if (!unit.registry.url.empty()) out += " registry=" + unit.registry.url;
   out += fmt::format(

@@ -12,6 +12,7 @@
 #include "lake/record_writer.h"
 #include "s3/http_client.h"
 #include "s3/object_store.h"
+#include "sink/format/columns_row.h"
 #include "sink/format/layout.h"
 #include "sink/model/bounds.h"
 #include "sink/window/window_engine.h"
@@ -65,6 +66,7 @@ struct UnitSettings : s3::BucketSettings {
   Align align = Align::hour;
   TableFormat table = TableFormat::none;  // `iceberg` requires the file format Parquet
   bool maintenance = false;  // whether the sink merges, expires and deletes files; requires Iceberg
+  ColumnMode columns = ColumnMode::manual;  // has an effect only if the file format is Parquet
   int snapshot_days = 1;
   GlueSettings glue;  // may be set only if the sink keeps Iceberg tables
   StartFrom start = StartFrom::latest;
@@ -98,6 +100,9 @@ struct NodeSettings {
   // How long a window waits before it asks the schema registry again for an id that was not found. No
   // variable sets it; the simulator shortens it.
   std::int64_t unknown_schema_wait_us = 10'000'000;
+  // How many bytes of a table's files maintenance rewrites in a day to fill columns, unless an operator asks.
+  // No variable sets it; tests lower it.
+  std::uint64_t fill_bytes_per_day = 16ULL << 30;
   std::string instance;  // this node's name in the sink's lease rows; never blank
   CrashPoint crash_at = CrashPoint::never;
   Bounds bounds = {};

@@ -159,6 +159,7 @@ struct MaintenanceSchedule {
   std::int64_t merged_before = 0;  // log time before which the table's files need no more merging
   // A hash of the table's columns and options. If it changes, old files are considered for merging again.
   std::uint32_t columns_hash = 0;
+  int filled_revision = 0;  // the last revision of the columns for which no file was found to be out of date
   std::uint64_t files_checked = 0;
   // Monotonic time since which the copying task has been unable to fetch some schemas from a schema registry
   // that does answer for others.
@@ -198,6 +199,7 @@ struct QueueContext {
   // Set once the sink has checked whether the setting QUEEN_S3_ALIGN still matches the hourly or daily
   // folders in the bucket, so that it warns only once.
   bool alignment_checked = false;
+  std::string logged_columns_warning;  // the last one, which is not logged again
   // Counts the queue towards this node's share of the sink's queues, from the claim of its lease until the
   // release.
   ClaimOrder::Ticket sink_ticket;

@@ -4,7 +4,6 @@
 #include <simdjson.h>
 
 #include <algorithm>
-#include <numeric>
 
 #include "base/text.h"
 #include "wire/json.h"
@@ -15,11 +14,13 @@ BOOST_DESCRIBE_STRUCT(LeaseRow, (), (instance, incarnation, since_ms))
 BOOST_DESCRIBE_STRUCT(ContinueRequest, (), (accept_loss))
 BOOST_DESCRIBE_STRUCT(UnknownLoss, (), (queue, ranges, partition, from, to))
 BOOST_DESCRIBE_STRUCT(MaintenanceIntent, (),
-                      (k, operation, bucket, prefix, writer, inventory, at, expired_before))
-BOOST_DESCRIBE_STRUCT(TablePolicy, (), (queue, retention_seconds, compact_before, repair_at, drop_before))
+                      (k, operation, bucket, prefix, writer, inventory, at, expired_before, tree, misfits))
+BOOST_DESCRIBE_STRUCT(TablePolicy, (),
+                      (queue, retention_seconds, compact_before, repair_at, drop_before, decode_at,
+                       decode_from, decode_to, decode_replaces))
 BOOST_DESCRIBE_STRUCT(MaintenanceState, (),
                       (queue, marked_k, table, inventory, marked_at, swept_k, repaired_at, other_prefix,
-                       idle_until, idle_k, idle_policy))
+                       idle_until, idle_k, idle_policy, filled_at, fill_day, fill_bytes))
 
 namespace {
 
@@ -42,10 +43,11 @@ struct IntentDocument {
   wire::Omitted<bool> other_writer{}, identity_columns{};
   wire::Omitted<JsonValue> columns{};
   wire::Omitted<Decoding> decoding{};
+  wire::Omitted<int> tree{};
 };
 BOOST_DESCRIBE_STRUCT(IntentDocument, (),
                       (k, t_start, t_end, format, compression, layout, writer, bucket, prefix, align, records,
-                       offsets, other_writer, identity_columns, columns, decoding))
+                       offsets, other_writer, identity_columns, columns, decoding, tree))
 
 struct PointerDocument {
   static constexpr bool kAllRequired = true;
@@ -66,11 +68,13 @@ struct PointerDocument {
   wire::Omitted<std::vector<std::uint64_t>> misfits{};
   wire::Omitted<DecodingResult> decoding{};
   wire::Omitted<std::int64_t> unreported_from{};
+  wire::Omitted<int> tree{};
+  wire::Omitted<MisfitsDocument> tree_misfits{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
                       (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
                        inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits,
-                       decoding, unreported_from))
+                       decoding, unreported_from, tree, tree_misfits))
 
 struct CountedRange {
   static constexpr bool kAllRequired = true;
@@ -136,7 +140,8 @@ Intent make_intent(const WindowBounds& bounds, const WindowFormat& format, std::
                 .details = {},
                 .columns = columns_or_empty(format.columns),
                 .identity_columns = format.identity_columns,
-                .decoding = format.decoding};
+                .decoding = format.decoding,
+                .tree = format.columns.is_tree() ? std::optional(format.columns.revision) : std::nullopt};
 }
 
 Result<WindowFormat> format_of(const Intent& intent) {
@@ -150,7 +155,8 @@ Result<WindowFormat> format_of(const Intent& intent) {
   const auto layout = parse_layout(intent.layout);
   if (!layout) return unsupported("layout", intent.layout);
   if (!parse_align(intent.details.align)) return unsupported("align", intent.details.align);
-  auto columns = intent.columns.empty() ? lake::Columns() : lake::parse_columns(intent.columns);
+  auto columns =
+      intent.columns.empty() && !intent.tree ? lake::Columns() : lake::parse_columns(intent.columns);
   if (!columns) return Error{Errc::invalid, "this build cannot write the columns: " + columns.error().what};
 
   return WindowFormat{.kind = {*format, *codec},
@@ -170,8 +176,8 @@ Result<LeaseRow> parse_lease_row(std::string_view json) {
 }
 
 std::string encode(const Intent& intent) {
-  const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns, decoding] =
-      intent;
+  const auto& [bounds, format, compression, layout, writer, details, columns, identity_columns, decoding,
+               tree] = intent;
   IntentDocument out{.k = bounds.k,
                      .t_start = bounds.t_start,
                      .t_end = bounds.t_end,
@@ -196,7 +202,8 @@ std::string encode(const Intent& intent) {
   if (details.other_writer) out.other_writer = true;
   if (identity_columns) out.identity_columns = true;
   if (decoding) out.decoding = *decoding;
-  return stored_form(out, columns);
+  out.tree = tree;
+  return stored_form(out, tree ? std::string_view() : columns);
 }
 
 Result<Intent> parse_intent(std::string_view json) {
@@ -226,28 +233,26 @@ Result<Intent> parse_intent(std::string_view json) {
   out.identity_columns = in->identity_columns.has_value();
   if (in->decoding) out.decoding = *in->decoding;
   if (in->columns) out.columns = in->columns->text;
+  if (in->tree) out.tree = *in->tree;
   return out;
 }
 
-void Committed::advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits) {
+void Committed::advance_columns(const lake::Columns& next, const Misfits& window_misfits) {
   // Keep the table's user-defined columns if the new ones, `next`, are not a valid schema evolution of them.
   // That happens when records are committed as JSONL, which has no columns.
   if (!lake::check_evolution(columns, next)) return;
-  const auto source = [](const lake::Column& column) {
-    return std::tie(column.pointer, column.precision, column.unit);
-  };
-  window_misfits.resize(next.size());
-  for (std::size_t i = 0; i < misfits.size(); ++i)
-    if (const auto kept = next.index_of(columns.field_id(i));
-        kept && source(next[*kept]) == source(columns[i]))
-      window_misfits[*kept] += misfits[i];
   columns = next;
-  misfits = std::move(window_misfits);
-  if (total_misfits() == 0) misfits.clear();
+  misfits.add(window_misfits);
+  misfits = misfits.within(columns);
 }
 
-std::uint64_t Committed::total_misfits() const {
-  return std::reduce(misfits.begin(), misfits.end());
+Status Committed::load_tree(std::string_view row) {
+  auto tree = lake::parse_columns(row);
+  if (!tree || tree->revision != columns.revision)
+    return Error{Errc::corrupt, fmt::format("the KV row with revision {} of the columns is {}",
+                                            columns.revision, row.empty() ? "missing" : "damaged")};
+  columns = *std::move(tree);
+  return {};
 }
 
 std::string encode(const Committed& committed) {
@@ -270,10 +275,16 @@ std::string encode(const Committed& committed) {
     out.continued_k = committed.continued_k;
     out.abandoned = committed.abandoned;
   }
-  if (!committed.misfits.empty()) out.misfits = committed.misfits;
   if (committed.decoding != DecodingResult()) out.decoding = committed.decoding;
   out.unreported_from = committed.unreported_from;
-  return stored_form(out, columns_or_empty(committed.columns));
+
+  if (!committed.columns.is_tree()) {
+    if (!committed.misfits.empty()) out.misfits = committed.misfits.counts_for(committed.columns);
+    return stored_form(out, columns_or_empty(committed.columns));
+  }
+  out.tree = committed.columns.revision;
+  if (!committed.misfits.empty()) out.tree_misfits = committed.misfits.document();
+  return stored_form(out);
 }
 
 Result<Committed> parse_committed(std::string_view json) {
@@ -286,12 +297,18 @@ Result<Committed> parse_committed(std::string_view json) {
   const auto* text = std::get_if<std::string>(&in->t_end);
   const auto t_end = text ? parse_iso_micros_strict(*text) : std::get<std::int64_t>(in->t_end);
   if (!t_end) return corrupt("has a tEnd that is not a UTC timestamp");
-  const auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
+  auto columns = in->columns ? lake::parse_columns(in->columns->text) : lake::Columns();
   if (!columns) return corrupt("has invalid columns: " + columns.error().what);
+  if (in->tree) columns->revision = *in->tree;
+  if (columns->is_tree() != in->tree.has_value() || (in->tree && (in->columns || in->misfits)))
+    return corrupt("has an invalid tree");
   if (in->misfits && in->misfits->size() != columns->size()) return corrupt("lacks the misfits of a column");
   if (in->k == 0) return corrupt("has k 0, but windows are numbered from 1");
   if (in->k > INT64_MAX) return corrupt("has a k that is out of range");
 
+  const Misfits misfits = in->tree
+                              ? Misfits::of(in->tree_misfits.value_or(MisfitsDocument()))
+                              : Misfits::of(*columns, in->misfits.value_or(std::vector<std::uint64_t>()));
   return Committed{.k = in->k,
                    .t_end = *t_end,
                    .manifest = in->manifest,
@@ -307,7 +324,7 @@ Result<Committed> parse_committed(std::string_view json) {
                    .dropped = in->dropped.value_or(false),
                    .continued_k = in->continued_k.value_or(0),
                    .abandoned = in->abandoned.value_or(std::vector<AbandonedSpan>()),
-                   .misfits = in->misfits.value_or(std::vector<std::uint64_t>()),
+                   .misfits = misfits,
                    .decoding = in->decoding.value_or(DecodingResult()),
                    .unreported_from = in->unreported_from};
 }
@@ -326,7 +343,7 @@ ContinueRequest parse_continue_request(std::string_view json) {
 }
 
 std::string encode(const MaintenanceIntent& intent) {
-  return stored_form(intent, intent.columns);
+  return stored_form(intent, intent.tree ? std::string_view() : intent.columns);
 }
 
 Result<MaintenanceIntent> parse_maintenance_intent(std::string_view json) {
@@ -384,6 +401,8 @@ Result<lake::Columns> parse_columns_document(std::string_view json) {
       document.at_key("columns").error() != simdjson::SUCCESS)
     return Error{Errc::invalid, "expected a JSON object with the field columns"};
   auto columns = lake::parse_columns(simdjson::minify(document));
+  if (columns && columns->is_tree())
+    return Error{Errc::invalid, fmt::format("revision must be at most {}", lake::kRevisionsMax)};
   const std::size_t bytes = columns ? encode_columns_document(*columns).size() : 0;
   if (bytes > kColumnsDocumentBytesMax)
     return Error{Errc::invalid,

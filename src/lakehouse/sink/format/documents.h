@@ -11,8 +11,10 @@
 #include "base/result.h"
 #include "lake/record_writer.h"
 #include "sink/format/layout.h"
+#include "sink/format/misfits.h"
 #include "sink/model/offset_range.h"
 #include "wire/fields.h"
+#include "wire/shape.h"
 
 namespace queen::sink {
 
@@ -64,14 +66,20 @@ struct MaintenanceIntent {
   std::int64_t at = 0;              // timestamp of the Iceberg snapshot that the commit adds, µs
   std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   std::string columns = {};         // the table's new user-defined columns as JSON; empty if unchanged
+  wire::Omitted<int> tree = {};     // as in Intent
+  wire::Omitted<MisfitsDocument> misfits = {};  // those of the table afterwards, if they change
 };
 
-// What operators have asked of a queue's Iceberg table: a retention, a merge, a repair or a drop. Times are
-// in µs, and 0 if nothing was asked.
+// What operators have asked of a queue's Iceberg table: a retention, a merge, a repair, a drop or a new
+// decoding. Times are in µs, and 0 if nothing was asked.
 struct TablePolicy {
   std::string queue;
   std::uint32_t retention_seconds = 0;  // how long the table keeps records; 0 = for ever
   std::int64_t compact_before = 0, repair_at = 0, drop_before = 0;
+  // When it was asked that the binary values of the records in [decode_from, decode_to) be decoded again, and
+  // whether that includes those which already have JSON.
+  std::int64_t decode_at = 0, decode_from = 0, decode_to = 0;
+  bool decode_replaces = false;
   bool operator==(const TablePolicy&) const = default;
 };
 
@@ -99,6 +107,12 @@ struct MaintenanceState {
   // still has the version `idle_policy`.
   std::int64_t idle_until = 0;
   std::uint64_t idle_k = 0, idle_policy = 0;
+  // The time of the operator's last request to compact after which every file had all columns filled.
+  std::int64_t filled_at = 0;
+  // How many bytes of files were rewritten to fill columns without such a request, on the day that begins at
+  // the log time `fill_day`.
+  std::int64_t fill_day = 0;
+  std::uint64_t fill_bytes = 0;
 };
 
 std::string encode(const MaintenanceIntent& intent);
@@ -147,6 +161,9 @@ struct Intent {
   std::string columns = {};  // the user-defined Parquet columns as JSON; empty if there are none
   bool identity_columns = false;
   std::optional<Decoding> decoding = {};
+  // The revision of the columns if they are a tree. The row then has only this number, and whoever parses it
+  // sets `columns` from the tree's own row (tree_key()).
+  std::optional<int> tree = {};
   bool operator==(const Intent&) const = default;
 };
 
@@ -194,7 +211,8 @@ struct Committed {
   // The location of the Iceberg table's metadata file; empty if there is no table. The table may lack the
   // newest commits while Iceberg output is turned off, or while it is catching up with earlier commits.
   std::string table = {};
-  lake::Columns columns = {};  // the user-defined Parquet columns that are in use
+  // The typed columns that are in use. Of a tree, the row has only the revision; see load_tree().
+  lake::Columns columns = {};
   // Whether objects have columns for a message's key, headers and binary value. Once set, it stays set.
   bool message_columns = false;
   // Key of the root object of the list of live files; empty until maintenance has first committed.
@@ -208,9 +226,7 @@ struct Committed {
   // The time spans whose records are in the lake but not in this log, in order; at least one for each restore
   // from a backup.
   std::vector<AbandonedSpan> abandoned = {};
-  // For each user-defined column, how many values were stored as NULL for not fitting its type, since its
-  // JSON pointer, type or unit last changed. Empty if all are 0.
-  std::vector<std::uint64_t> misfits = {};
+  Misfits misfits = {};  // in the lake's live files
   DecodingResult decoding = {};
   // The time (µs) from which the log may have records that the lake lacks and that no manifest reports as
   // lost yet. Set by `queenctl lake continue` after a restore from a backup; see sink/commit/continuation.h.
@@ -218,8 +234,10 @@ struct Committed {
 
   // Switches to `next`, the user-defined columns of a new window, and adds that window's counts of values
   // that did not fit them. Does nothing if `next` is not a valid schema evolution.
-  void advance_columns(const lake::Columns& next, std::vector<std::uint64_t> window_misfits);
-  std::uint64_t total_misfits() const;
+  void advance_columns(const lake::Columns& next, const Misfits& window_misfits);
+  // Completes a parsed pointer whose columns are a tree. `row` is the value under tree_key(), or empty if
+  // that is missing. Errors: corrupt.
+  Status load_tree(std::string_view row);
   bool operator==(const Committed&) const = default;
 };
 
@@ -246,12 +264,12 @@ ContinueRequest parse_continue_request(std::string_view json);
 std::string encode_start(std::int64_t t_start);
 Result<std::int64_t> parse_start(std::string_view json);
 
-// The size limit of `{"columns": [...]}`, the KV row with the typed Parquet columns that a user wants for a
-// queue. It leaves room in a KV value, because the columns are copied into the row that announces an upload.
+// The size limit of the KV row with the typed columns that a user wants for a queue (columns_row.h). It
+// leaves room in a KV value, because a flat list is copied into the row that announces an upload.
 inline constexpr std::size_t kColumnsDocumentBytesMax = 32 << 10;
+// Encodes and parses that row if it is a flat list, `{"columns": [...]}`. The parser validates the columns
+// and their encoded size. Errors: invalid, with a message for the user.
 std::string encode_columns_document(const lake::Columns& columns);
-// Parses the typed Parquet columns that a user wants for a queue, and validates them and their encoded size.
-// Errors: invalid, with a message for the user.
 Result<lake::Columns> parse_columns_document(std::string_view json);
 
 // Records that left the log and of which the sink cannot tell whether they are in the bucket.

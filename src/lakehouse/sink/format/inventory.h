@@ -27,12 +27,17 @@ struct LiveFile {
   // Hash of the URL of the schema registry with which the file's values were decoded. `decoded_through` holds
   // only for that registry or, if this is empty, for any.
   std::string decoded_source = {};
+  int revision = 0;              // of the file's columns if they are a tree; otherwise 0
+  std::int64_t decoded_for = 0;  // the last TablePolicy::decode_at that has been carried out for the file
   static constexpr std::uint32_t kAllSchemas = INT32_MAX;
   // Returns false for a JSONL object, which is in the lake but not in its Iceberg table.
   bool parquet() const { return object.key.ends_with(".parquet"); }
   bool operator==(const LiveFile&) const = default;
 };
 std::uint32_t hash_of(const lake::Columns& columns);
+inline int tree_revision(const lake::Columns& columns) {
+  return columns.is_tree() ? columns.revision : 0;
+}
 
 // A part of the list of a lake's live files: consecutive data files, and the offset ranges that were reported
 // lost in their time.
@@ -53,11 +58,12 @@ struct PageEntry {
   // The key of an object with a second copy of the lost offset ranges that this page lists; empty if it lists
   // none. If the page is lost, its files can be recovered from the Iceberg table, but those ranges cannot.
   wire::Omitted<std::string> lost_copy = {};
+  wire::Omitted<MisfitsDocument> misfits = {};  // of the page's files together
   bool operator==(const PageEntry& other) const {
     return key == other.key;
   }  // a page's object key contains the hash of its content, so equal keys mean equal pages
 };
-BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy))
+BOOST_DESCRIBE_STRUCT(PageEntry, (), (key, min_ts, max_ts, entries, lost_copy, misfits))
 
 // How far the erasure of a partition's records from the lake's files has got. The entry is dropped once the
 // broker has noted the end of the erasure.
@@ -117,6 +123,7 @@ BOOST_DESCRIBE_STRUCT(Inventory, (),
                       (first_k, through_k, first_generation, t_end, expired_before, other_prefix,
                        omitted_before, pages, index, removed, added, erasures))
 
+Misfits misfits_of(const Inventory& inventory);
 // Returns the keys of the pages and index segments that `inventory` refers to directly.
 std::vector<std::string> keys_of(const Inventory& inventory);
 

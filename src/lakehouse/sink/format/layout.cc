@@ -208,6 +208,9 @@ std::string continue_key(std::string_view sink, std::string_view queue) {
 std::string baseline_key(std::string_view sink, std::string_view queue) {
   return machine::sink_document_key(sink, queue, "baseline");
 }
+std::string tree_key(std::string_view sink, std::string_view queue, int revision) {
+  return machine::sink_document_key(sink, queue, fmt::format("tree-{}", revision));
+}
 std::string columns_key(std::string_view queue) {
   return machine::sink_key("columns:", queue, "");
 }

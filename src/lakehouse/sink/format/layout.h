@@ -102,6 +102,10 @@ std::string start_key(std::string_view sink, std::string_view queue);
 std::string continue_key(std::string_view sink, std::string_view queue);
 std::string baseline_key(std::string_view sink, std::string_view queue);
 
+// Returns the KV key of one revision of a queue's columns, if they are a tree. The row never changes.
+std::string tree_key(std::string_view sink, std::string_view queue, int revision);
+// The KV key of the size of all those rows of a tenant.
+inline constexpr std::string_view kTreeBytesKey = "trees:bytes";
 // Returns the KV key of a queue's user-defined table columns. Like the key of its table policy, it has no
 // sink name, because all sinks of the tenant share the setting.
 std::string columns_key(std::string_view queue);

@@ -36,10 +36,12 @@ struct ObjectEntry {
   Omitted<std::uint64_t> first_offset{}, last_offset{};
   Omitted<std::vector<ColumnEntry>> statistics{};
   Omitted<std::string> footer_sha256{};
+  Omitted<MisfitsDocument> misfits{};
+  Omitted<bool> other_columns{};
 };
 BOOST_DESCRIBE_STRUCT(ObjectEntry, (),
                       (key, bytes, records, sha256, partition, first_offset, last_offset, statistics,
-                       footer_sha256))
+                       footer_sha256, misfits, other_columns))
 
 struct LostEntry {
   static constexpr bool kAllRequired = true;
@@ -56,9 +58,12 @@ struct LiveFileEntry {
   std::uint32_t columns_hash = 0;
   Omitted<std::uint32_t> decoded_through{};
   Omitted<std::string> decoded_source{};
+  Omitted<int> revision{};
+  Omitted<std::int64_t> decoded_for{};
 };
 BOOST_DESCRIBE_STRUCT(LiveFileEntry, (),
-                      (object, min_ts, max_ts, columns_hash, decoded_through, decoded_source))
+                      (object, min_ts, max_ts, columns_hash, decoded_through, decoded_source, revision,
+                       decoded_for))
 
 struct PageDocument {
   static constexpr bool kAllRequired = true;
@@ -108,6 +113,8 @@ ObjectEntry to_object_entry(const ManifestObject& object) {
     out.last_offset = object.run->last_offset;
   }
   if (!object.footer_sha256.empty()) out.footer_sha256 = object.footer_sha256;
+  if (!object.misfits.empty()) out.misfits = object.misfits.document();
+  if (object.other_columns) out.other_columns = true;
   if (!object.statistics.empty()) out.statistics.emplace();
   for (const lake::ColumnStatistics& column : object.statistics)
     out.statistics->push_back(
@@ -121,11 +128,13 @@ Status from_object_entry(ObjectEntry in, ManifestObject& out) {
     return corrupt_manifest("has an object with a partition but no offsets");
   if (in.partition) out.run = PartitionRun{*in.partition, *in.first_offset, *in.last_offset};
   if (in.footer_sha256) out.footer_sha256 = *in.footer_sha256;
+  if (in.misfits) out.misfits = Misfits::of(*in.misfits);
+  out.other_columns = in.other_columns.value_or(false);
 
   if (!in.statistics) return {};
   for (const auto& [id, bytes, nulls, lower, upper] : *in.statistics) {
     const int previous_id = out.statistics.empty() ? 0 : out.statistics.back().field_id;
-    if (id <= previous_id || id > lake::kFieldIdMax)
+    if (id <= previous_id || id > lake::kTreeFieldIdMax)
       return corrupt_manifest("has statistics with an invalid id");
     for (const auto* bound : {&lower, &upper})
       if (*bound && (*bound)->size() > kManifestBoundBytesMax)
@@ -189,7 +198,6 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   // read them.
   const auto changed = lake::parse_columns(intent.columns);
   out.columns = changed && lake::check_evolution(pointer.columns, *changed) ? *changed : pointer.columns;
-  out.misfits.resize(out.columns.size());
   out.message_columns = pointer.message_columns;
   return out;
 }
@@ -220,7 +228,7 @@ std::string encode(const Manifest& manifest) {
   const std::string columns = lake::encode_columns(manifest.columns);
   if (manifest.columns != lake::Columns()) {
     out.columns = wire::raw(columns);
-    out.misfits = manifest.misfits;
+    out.misfits = manifest.misfits.counts_for(manifest.columns);
   }
   if (manifest.message_columns) out.message_columns = true;
   if (!manifest.previous.empty()) out.previous = manifest.previous;
@@ -257,8 +265,11 @@ Result<Manifest> parse_manifest(std::string_view json) {
                .committed_at_us = *committed_at,
                .columns = *columns};
   out.message_columns = in->message_columns.value_or(false);
-  if (in->misfits && !out.columns.empty()) out.misfits = *std::move(in->misfits);
-  if (out.misfits.size() != out.columns.size()) return corrupt_manifest("lacks the misfits of a column");
+  const std::vector<std::uint64_t> misfits = in->misfits.value_or(std::vector<std::uint64_t>());
+  const std::size_t counted_columns = Misfits().counts_for(out.columns).size();
+  if (counted_columns > 0 && misfits.size() != counted_columns)
+    return corrupt_manifest("lacks the misfits of a column");
+  out.misfits = Misfits::of(out.columns, misfits);
 
   out.objects.reserve(in->objects.size());
   for (ObjectEntry& entry : in->objects)
@@ -317,6 +328,10 @@ bool matches(const Manifest& manifest, const Intent& intent, std::string_view si
 }
 
 std::uint32_t hash_of(const lake::Columns& columns) {
+  // A tree changes often, and most changes leave older files valid, so their revision tells instead.
+  constexpr std::uint32_t kAnyTree = 0x7EE0;
+  if (columns.is_tree()) return kAnyTree;
+
   // The hash tells whether a data file was written with other columns and needs rewriting. It omits their
   // names and order, because Iceberg finds columns by id.
   std::uint32_t hash = 0;
@@ -334,8 +349,13 @@ FilePage page_of(const Manifest& window) {
   const std::uint32_t columns_hash = hash_of(window.columns);
   std::optional<std::uint32_t> decoded_through;
   if (window.decoding && window.decoding->undecoded == 0) decoded_through = LiveFile::kAllSchemas;
-  for (const ManifestObject& object : window.objects)
-    if (object.records > 0) page.files.push_back({object, min_ts, max_ts, columns_hash, decoded_through});
+
+  for (const ManifestObject& object : window.objects) {
+    if (object.records == 0) continue;
+    LiveFile& file = page.files.emplace_back(LiveFile{object, min_ts, max_ts, columns_hash, decoded_through});
+    if (!object.other_columns) file.revision = tree_revision(window.columns);
+    if (window.objects.size() == 1) file.object.misfits = window.misfits;  // release 0.2 counted only these
+  }
   return page;
 }
 
@@ -345,6 +365,8 @@ std::string encode(const FilePage& page) {
     out.files.push_back(
         {to_object_entry(file.object), file.min_ts, file.max_ts, file.columns_hash, {file.decoded_through}});
     if (!file.decoded_source.empty()) out.files.back().decoded_source = file.decoded_source;
+    if (file.revision != 0) out.files.back().revision = file.revision;
+    if (file.decoded_for != 0) out.files.back().decoded_for = file.decoded_for;
   }
   return wire::to_json(out);
 }
@@ -360,7 +382,9 @@ Result<FilePage> parse_page(std::string_view key, std::string_view json) {
                          .max_ts = entry.max_ts,
                          .columns_hash = entry.columns_hash,
                          .decoded_through = entry.decoded_through,
-                         .decoded_source = entry.decoded_source.value_or("")});
+                         .decoded_source = entry.decoded_source.value_or(""),
+                         .revision = entry.revision.value_or(0),
+                         .decoded_for = entry.decoded_for.value_or(0)});
     if (auto status = from_object_entry(std::move(entry.object), out.files.back().object); !status)
       return status.error();
   }
@@ -380,6 +404,13 @@ Result<Inventory> parse_inventory(std::string_view key, std::string_view json) {
   for (const std::string& named : keys_of(*inventory))
     if (!is_data_key_of(key, named)) return foreign_key(named);
   return inventory;
+}
+
+Misfits misfits_of(const Inventory& inventory) {
+  Misfits all;
+  for (const PageEntry& page : inventory.pages)
+    if (page.misfits) all.add(Misfits::of(*page.misfits));
+  return all;
 }
 
 std::vector<std::string> keys_of(const Inventory& inventory) {

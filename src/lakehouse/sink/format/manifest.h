@@ -29,6 +29,9 @@ struct ManifestObject {
   // Hash of the Parquet footer, for readers that download only parts of the object. Set only if the object
   // has the message-id columns that reads beyond retention use.
   std::string footer_sha256 = {};
+  Misfits misfits = {};
+  // Set if the window has a tree, but kept this object from an attempt that may have had other columns.
+  bool other_columns = false;
   bool operator==(const ManifestObject&) const = default;
 };
 
@@ -47,8 +50,7 @@ struct Manifest {
   std::string writer;
   std::int64_t committed_at_us = 0;  // the writing node's wall clock; stored in whole milliseconds
   lake::Columns columns = {};
-  // For each user-defined column, how many values were stored as NULL because they did not fit its type.
-  std::vector<std::uint64_t> misfits = {};
+  Misfits misfits = {};  // of all objects together
   bool message_columns = false;
   Operation operation = Operation::append;
   // The S3 key of the list of the table's live data files, as table maintenance last wrote it; empty if it

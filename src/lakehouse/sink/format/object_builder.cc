@@ -3,15 +3,18 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/message_content.h"
+#include "lake/inference.h"
 #include "s3/digests.h"
 #include "sink/decoding/value_decoder.h"
 
 namespace queen::sink {
 namespace {
 
-// Writes the records of `partitions`, which are consecutive in `plan`.
-Status push_all(lake::RecordWriter& writer, const WindowPlan& plan,
-                std::span<const PlannedPartition> partitions, ValueDecoder* decoder) {
+// Calls `visit(record)` for the records of `partitions`, which are consecutive in `plan`, until it fails.
+template <class Visit>
+Status each_planned_record(const WindowPlan& plan, std::span<const PlannedPartition> partitions,
+                           const Visit& visit) {
   // The records lie in memory in the order of their times, so in object order each append is a cache miss.
   constexpr std::ptrdiff_t kPrefetchDistance = 8;
   const Append* const plan_end = plan.appends->data() + plan.appends->size();
@@ -22,8 +25,7 @@ Status push_all(lake::RecordWriter& writer, const WindowPlan& plan,
       for (const RecordView& record : Records({&append, 1})) {
         lake::Record row{partition.name, record.offset,  record.transaction_id,
                          record.ts,      record.payload, record.identity};
-        if (decoder != nullptr) row.decoded = decoder->decode(row, writer.encoded_bytes());
-        if (auto status = writer.push(row); !status) return status;
+        if (auto status = visit(row); !status) return status;
       }
     }
   }
@@ -33,6 +35,33 @@ Status push_all(lake::RecordWriter& writer, const WindowPlan& plan,
 void widen(Manifest& manifest, std::int64_t ts) {
   manifest.min_ts = std::min(manifest.min_ts.value_or(ts), ts);
   manifest.max_ts = std::max(manifest.max_ts.value_or(ts), ts);
+}
+
+lake::Survey survey_partitions(const WindowPlan& plan, std::span<const PlannedPartition> partitions,
+                               const ValueDecoder* decoder) {
+  lake::Survey survey;
+  std::optional<SchemaSurvey> schemas;
+  if (decoder != nullptr) schemas.emplace(*decoder, survey);
+
+  const auto add = [&](const lake::Record& record) {
+    const MessageContent content = MessageContent::of(record.payload);
+    if (!content.binary) survey.add(content.value);
+    if (content.key) survey.add(*content.key, lake::Survey::Part::key);
+    if (schemas) schemas->add(record, content);
+    return Status();
+  };
+  if (each_planned_record(plan, partitions, add) && schemas) schemas->finish();
+  return survey;
+}
+
+// Returns the columns of the object for `partitions`: those of `format`, but of a wide tree only those for
+// which it has values.
+lake::Columns object_columns(const WindowPlan& plan, std::span<const PlannedPartition> partitions,
+                             const WindowFormat& format) {
+  const lake::Columns& columns = format.columns;
+  const bool is_wide = columns.is_tree() && lake::count_leaves(columns) > lake::kColumnsMax;
+  if (!is_wide || format.decoding) return columns;
+  return lake::without_absent_fields(columns, survey_partitions(plan, partitions, nullptr));
 }
 
 }  // namespace
@@ -47,24 +76,36 @@ bool needs_message_columns(const WindowPlan& plan) {
   return false;
 }
 
+lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder) {
+  return survey_partitions(plan, plan.partitions, decoder);
+}
+
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,
                                  ValueDecoder* decoder) {
   const auto& [format, path, align, product_version] = spec;
   INVARIANT(index < object_count(plan, format.layout), "object {} of {}", index,
             object_count(plan, format.layout));
 
+  const bool merged = format.layout == Layout::merged;
+  const std::span<const PlannedPartition> all = plan.partitions,
+                                          partitions = merged ? all : all.subspan(index, 1);
+  const lake::Columns columns = object_columns(plan, partitions, format);
+
   lake::WriterOptions options{lake::IdentityColumns{format.identity_columns}};
   // The decoder of binary values produces less JSON if the object grows too large, but the object's size is
   // updated only after each Parquet row group. So row groups are kept small.
   if (format.decoding) options.row_group_bytes = format.decoding->json_bytes_max;
-  const auto writer =
-      lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, format.columns,
-                        lake::MessageColumns{format.message_columns}, options);
+  const auto writer = lake::make_writer(format.kind, {path.queue, path.tenant, product_version}, columns,
+                                        lake::MessageColumns{format.message_columns}, options);
 
-  const bool merged = format.layout == Layout::merged;
-  const std::span<const PlannedPartition> all = plan.partitions;
-  if (auto status = push_all(*writer, plan, merged ? all : all.subspan(index, 1), decoder); !status)
-    return std::move(status).error();
+  const auto push = [&](lake::Record& row) {
+    if (decoder != nullptr) {
+      row.decoded = decoder->decode(row, writer->encoded_bytes());
+      row.decoded_key = decoder->decode_key(row);
+    }
+    return writer->push(row);
+  };
+  if (auto status = each_planned_record(plan, partitions, push); !status) return std::move(status).error();
   const std::uint64_t records = writer->records();
   auto bytes = writer->finish();
   if (!bytes) return std::move(bytes).error();
@@ -81,7 +122,7 @@ Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, cons
   object.entry.sha256 = s3::sha256_hex(*bytes);
   if (format.kind.format == lake::Format::parquet)
     if (auto status = add_statistics(object.entry, *bytes); !status) return std::move(status).error();
-  object.misfits = writer->misfits();
+  object.entry.misfits = Misfits::of(columns, writer->misfits());
   object.content_type = std::string(lake::content_type(format.kind));
   object.body = std::make_shared<const Bytes>(*std::move(bytes));
   return object;
@@ -130,7 +171,6 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
   manifest.columns = format.columns;
   manifest.message_columns = format.message_columns;
   if (format.decoding) manifest.decoding = DecodingResult{format.decoding->schema_row};
-  manifest.misfits.resize(format.columns.size());
   manifest.writer = std::move(writer);
   return manifest;
 }
@@ -138,6 +178,7 @@ Manifest begin_manifest(const WindowPlan& plan, const WindowFormat& format, std:
 void add_object(Manifest& manifest, ManifestObject object) {
   manifest.records += object.records;
   manifest.bytes += object.bytes;
+  manifest.misfits.add(object.misfits);
   manifest.objects.push_back(std::move(object));
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/bytes.h"
 #include "base/result.h"
+#include "lake/survey.h"
 #include "sink/format/documents.h"
 #include "sink/format/manifest.h"
 #include "sink/format/window_plan.h"
@@ -32,8 +33,6 @@ struct BuiltObject {
   std::string content_type;
   // The object's bytes. Shared with the upload, which may go on after the caller has stopped waiting.
   std::shared_ptr<const Bytes> body;
-  // For each user-defined column, how many values did not fit its type and became NULL.
-  std::vector<std::uint64_t> misfits;
 };
 
 // Returns how many data objects a window is written as: 1 for the merged layout, otherwise one per partition.
@@ -42,6 +41,10 @@ std::size_t object_count(const WindowPlan& plan, Layout layout);
 // Returns whether any record of the window needs the optional Parquet columns for a message's key, headers
 // and binary value.
 bool needs_message_columns(const WindowPlan& plan);
+
+// Returns what the window's keys and values show about their columns. `decoder` may be null, and stays unused
+// for the window's objects. CPU-bound.
+lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder);
 
 // Determines an object's key and encoding.
 struct ObjectSpec {

@@ -174,6 +174,8 @@ class BrokerPort {
   // Returns, without blocking, why the cluster's data version is too old for storing values that were decoded
   // with a schema registry; nullopt if it is new enough.
   virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }
+  // The same for nested and automatic columns.
+  virtual std::optional<std::string> why_no_trees() const { return std::nullopt; }
   // Returns, without blocking, whether every node of the cluster can read gzip-compressed Iceberg metadata.
   virtual bool reads_gzip_metadata() const { return true; }
 };

@@ -186,6 +186,12 @@ machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect) {
   return op;
 }
 
+machine::KvOp kv_increment(std::string key, std::int64_t delta) {
+  machine::KvOp op = sink_op(machine::KvKind::incr, std::move(key));
+  op.delta = std::to_string(delta);
+  return op;
+}
+
 machine::KvOp kv_put_required(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds,
                               std::uint64_t expect) {
   machine::KvOp op = kv_put(std::move(key), std::move(value), ttl_seconds);

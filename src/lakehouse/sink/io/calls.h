@@ -40,6 +40,7 @@ class BrokerCalls {
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
+  std::optional<std::string> why_no_trees() const { return port_.why_no_trees(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
   // Returns whether every node can read a sink checkpoint (its saved read positions) that is split into
   // several S3 objects. That came with the same format version as gzipped Iceberg metadata, so the test is
@@ -84,6 +85,7 @@ machine::KvOp kv_get(std::string key);
 machine::KvOp kv_list(std::string prefix);
 machine::KvOp kv_put(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds);
 machine::KvOp kv_delete(std::string key, std::optional<std::uint64_t> expect);
+machine::KvOp kv_increment(std::string key, std::int64_t delta);
 // A conditional put that rolls back the whole batch unless the row's version is `expect`.
 machine::KvOp kv_put_required(std::string key, std::string value, std::optional<std::int64_t> ttl_seconds,
                               std::uint64_t expect);

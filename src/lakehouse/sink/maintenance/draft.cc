@@ -25,10 +25,13 @@ void append_page(FilePage& page, FilePage more) {
 PageEntry describe_page(const FilePage& page, std::int64_t lost_ts) {
   PageEntry out{
       .key = "", .min_ts = lost_ts, .max_ts = page.lost.empty() ? 0 : lost_ts, .entries = page.size()};
+  Misfits misfits;
   for (const LiveFile& file : page.files) {
+    misfits.add(file.object.misfits);
     out.min_ts = std::min(out.min_ts, file.min_ts);
     out.max_ts = std::max(out.max_ts, file.max_ts);
   }
+  if (!misfits.empty()) out.misfits = misfits.document();
   return out;
 }
 

@@ -11,6 +11,7 @@
 
 #include "sink/context/sink_context.h"
 #include "sink/format/inventory.h"
+#include "sink/merge/outdated_files.h"
 
 namespace queen::sink {
 
@@ -80,6 +81,9 @@ class Draft {
   // Whether merging lake files also decodes their binary values to JSON. Cleared if the schema registry
   // fails.
   bool decodes = context.sink.unit.decodes(context.queue) && !context.sink.calls.why_no_decoding();
+  // The files that are to be rewritten to fill their columns; unset if there are none, or they must wait.
+  std::optional<OutdatedFiles> fill;
+  TablePolicy policy;
   // The number of the first commit that open() added to the list of live files, and a hash of each Parquet
   // file from that commit on, for checking them against the Iceberg table.
   std::uint64_t first_new_k = 0;

@@ -33,7 +33,7 @@ Task<JobResult<ObjectKeys>> missing_among(QueueContext& context, Lease& lease, s
 // they are unpartitioned), and merges them.
 class PartitionScan {
  public:
-  PartitionScan(Draft& draft, std::int64_t merge_before) : draft_(draft), merge_before_(merge_before) {}
+  explicit PartitionScan(Draft& draft) : draft_(draft) {}
 
   Task<JobResult<void>> run(std::int64_t& merged_before) {
     const std::int64_t until = draft_.context.now_us() + kMergeSliceUs;
@@ -82,7 +82,9 @@ class PartitionScan {
   Task<void> flush() {
     if (group_.empty()) co_return;
     const auto period = period_of(group_.front());
-    const bool asked = group_[group_.size() > 1 ? 1 : 0].min_ts < merge_before_;
+    const bool asked =
+        group_[group_.size() > 1 ? 1 : 0].min_ts < draft_.policy.compact_before ||
+        std::ranges::any_of(group_, [this](const LiveFile& file) { return is_rewrite_due(draft_, file); });
     const bool over = *next_boundary(unit_of(period.first), period.second) <= draft_.complete_through;
 
     const std::size_t removed = draft_.removed.size();
@@ -95,7 +97,6 @@ class PartitionScan {
   }
 
   Draft& draft_;
-  const std::int64_t merge_before_;
   std::vector<LiveFile> group_;
   std::int64_t unfinished_from_ = INT64_MAX;
   JobResult<void> result_;  // the first error that merging has met
@@ -105,7 +106,8 @@ class PartitionScan {
 
 // Only the oldest files expire, up to the first that must stay, so that no partition gets a gap between its
 // records.
-Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy) {
+Task<JobResult<void>> expire_files(Draft& draft) {
+  const TablePolicy& policy = draft.policy;
   std::int64_t& expired_before = draft.inventory.expired_before;
   const bool drops = policy.drop_before > expired_before && policy.drop_before <= draft.complete_through;
   std::int64_t cutoff = drops ? policy.drop_before : 0;
@@ -159,18 +161,31 @@ Task<JobResult<void>> remove_missing_files(Draft& draft) {
   co_return JobResult<void>();
 }
 
-Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule) {
-  // If the user-defined columns, the stored schemas or readBeyondRetention have changed, old files may need
-  // rewriting too, so merging starts again from the oldest.
+Task<JobResult<void>> merge_files(Draft& draft, MaintenanceSchedule& schedule) {
+  // If the user-defined columns, the stored schemas, readBeyondRetention or the request to decode have
+  // changed, old files may need rewriting too, so merging starts again from the oldest.
   const std::uint32_t columns_hash =
       hash_of(draft.pointer.columns) + (draft.decodes ? 2 * (draft.pointer.decoding.schema_row + 1) : 0) +
-      (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0);
-  if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash) schedule.merged_before = 0;
+      (draft.context.sink.calls.reads_beyond_retention(draft.context.queue) ? 1 : 0) +
+      static_cast<std::uint32_t>(draft.policy.decode_at);
+  if (std::exchange(schedule.columns_hash, columns_hash) != columns_hash || draft.fill)
+    schedule.merged_before = 0;
 
-  PartitionScan scan(draft, policy.compact_before);
+  PartitionScan scan(draft);
   auto done = co_await scan.run(schedule.merged_before);
   if (!draft.removed.empty()) draft.operation = Operation::compact;
   co_return done;
+}
+
+Task<JobResult<std::uint64_t>> measure_files(Draft& draft, const OutdatedFiles& outdated) {
+  std::uint64_t bytes = 0;
+  for (std::size_t index = 0; index < draft.inventory.pages.size(); ++index) {
+    auto page = co_await draft.page(index);
+    if (!page) co_return tl::unexpected(std::move(page.error()));
+    for (const LiveFile& file : page->files)
+      if (outdated.contains(file)) bytes += std::max<std::uint64_t>(file.object.bytes, 1);
+  }
+  co_return bytes;
 }
 
 Task<JobResult<ObjectKeys>> find_missing_files(QueueContext& context, Lease& lease,

@@ -9,7 +9,7 @@ namespace queen::sink {
 
 // Removes the table's files whose records are all older than its retention, or than an operator's request to
 // drop the table.
-Task<JobResult<void>> expire_files(Draft& draft, const TablePolicy& policy);
+Task<JobResult<void>> expire_files(Draft& draft);
 
 // Removes the files that no longer exist in the bucket from the table's list of live files.
 Task<JobResult<void>> remove_missing_files(Draft& draft);
@@ -17,7 +17,10 @@ Task<JobResult<void>> remove_missing_files(Draft& draft);
 // Merges the files of each Iceberg partition from the time `schedule.merged_before` on, and advances that
 // time. A partition that fails does not stop the others, so the changes in `draft` may be worth committing
 // after an error.
-Task<JobResult<void>> merge_files(Draft& draft, const TablePolicy& policy, MaintenanceSchedule& schedule);
+Task<JobResult<void>> merge_files(Draft& draft, MaintenanceSchedule& schedule);
+
+// Returns the size of the table's files that are among `outdated`. Changes nothing.
+Task<JobResult<std::uint64_t>> measure_files(Draft& draft, const OutdatedFiles& outdated);
 
 // Checks that files of the table exist in the bucket: the `known` missing ones, the oldest, which a lifecycle
 // rule would delete first, and a few of the others, in turn. Returns the keys of some that are missing.

@@ -5,6 +5,8 @@
 #include <map>
 #include <utility>
 
+#include "lake/inference.h"
+#include "sink/format/columns_row.h"
 #include "sink/maintenance/erase_job.h"
 #include "sink/maintenance/indexer.h"
 #include "sink/maintenance/jobs.h"
@@ -50,6 +52,13 @@ Task<std::optional<CallError>> each_maintenance_row(
   co_return std::nullopt;
 }
 
+// Returns `columns`, in which the successors up to `filled_revision` have replaced their columns.
+lake::Columns next_columns(const lake::Columns& columns, int filled_revision) {
+  if (!columns.is_tree()) return columns;
+  return lake::promote_successors(columns,
+                                  [&](const lake::Column& one) { return one.since <= filled_revision; });
+}
+
 }  // namespace
 
 class Maintainer::Pass {
@@ -82,6 +91,7 @@ class Maintainer::Pass {
     if (enabled) status().running = true;
 
     const bool has_table = co_await load_table();
+    if (has_table) follow_declarations();
     if (has_table && periodic) co_await check_files();
     if (has_table && enabled) co_await mark_and_sweep();
     if (enabled) co_await prepare_window();
@@ -114,14 +124,7 @@ class Maintainer::Pass {
     const auto read = co_await job_.sink.calls.kv(std::move(ops));
     if (!read || read->ops.size() != 3) co_return false;
 
-    // If the table's user-defined columns are to change, maintenance commits the new schema. An idle queue
-    // commits no records, so the change would otherwise never reach its table.
-    if (const auto& row = read->ops[2].row; row && !from_.pointer.dropped) {
-      const auto wanted = parse_columns_document(row->value);
-      if (wanted && *wanted != from_.pointer.columns && lake::check_evolution(from_.pointer.columns, *wanted))
-        new_columns_ = lake::encode_columns(*wanted);
-    }
-
+    if (const auto& row = read->ops[2].row) columns_row_ = row->value;
     if (const auto& row = read->ops[0].row) {
       policy_ = parse_table_policy(row->value).value_or(TablePolicy());
       policy_version_ = row->version;
@@ -258,8 +261,8 @@ class Maintainer::Pass {
   // then. Called after maintenance has found nothing to do.
   Task<void> become_idle(Draft& draft) {
     if (!from_.queue_missing || !job_.sink.unit.all_queues || state_.idle_until != 0) co_return;
-    const bool requested =
-        repairs() || std::max(policy_.drop_before, policy_.compact_before) > from_.complete_through;
+    const bool requested = repairs() || std::max({policy_.drop_before, policy_.compact_before,
+                                                  policy_.decode_at}) > from_.complete_through;
     if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
 
     // The table needs no maintenance until the first of these is due: expiring old Iceberg snapshots,
@@ -298,10 +301,53 @@ class Maintainer::Pass {
     co_return checked;
   }
 
+  // Decides whether the files that lack values of their columns are filled now, or notes that there are none.
+  // A fill is begun only if it can be finished within the day's budget, because a part of one changes nothing
+  // for a query.
+  Task<JobResult<void>> plan_fill(Draft& draft) {
+    const lake::Columns& columns = draft.pointer.columns;
+    const bool requested = policy_.compact_before != state_.filled_at;
+    const bool must_look = columns.is_tree() && (requested || schedule_.filled_revision != columns.revision);
+
+    const OutdatedFiles outdated(columns, OutdatedFiles::Requested{requested});
+    JobResult<std::uint64_t> bytes = 0;
+    if (must_look) bytes = co_await measure_files(draft, outdated);
+    if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
+
+    if (const std::int64_t today = align_floor(Align::day, from_.now);
+        std::exchange(state_.fill_day, today) != today)
+      state_.fill_bytes = 0;
+    const bool fits = requested || state_.fill_bytes + *bytes <= job_.sink.node.fill_bytes_per_day;
+    status().waiting_fill_bytes = fits ? 0 : *bytes;
+    if (*bytes > 0 && fits) draft.fill = outdated;
+    if (*bytes > 0) co_return JobResult<void>();
+
+    // The table may have files that the inventory omits, and those are never filled.
+    schedule_.filled_revision = columns.revision;
+    if (draft.inventory.first_k <= table_.metadata.windows_omitted + 1) filled_revision_ = columns.revision;
+    state_.filled_at = policy_.compact_before;
+    if (requested) co_await store_state();
+    co_return JobResult<void>();
+  }
+
+  Task<JobResult<void>> compact(Draft& draft) {
+    const auto planned = co_await plan_fill(draft);
+    const auto merged = co_await merge_files(draft, schedule_);
+    if (!draft.fill || draft.removed.empty() || policy_.compact_before != state_.filled_at)
+      co_return planned ? merged : planned;
+
+    for (const LiveFile& file : draft.removed)
+      if (draft.fill->contains(file)) state_.fill_bytes += file.object.bytes;
+    co_await store_state();
+    co_return merged;
+  }
+
+  bool changes_columns() const { return next_columns(declared_, filled_revision_) != from_.pointer.columns; }
+
   Task<JobResult<void>> run_job(Operation job, Draft& draft) {
     if (job == Operation::erase) return erase_records(draft);
-    if (job == Operation::expire) return expire_files(draft, policy_);
-    return job == Operation::repair ? repair(draft) : merge_files(draft, policy_, schedule_);
+    if (job == Operation::expire) return expire_files(draft);
+    return job == Operation::repair ? repair(draft) : compact(draft);
   }
 
   // Runs the table's jobs (erase, expire, repair, merge) until one has something to commit. They take turns
@@ -320,17 +366,19 @@ class Maintainer::Pass {
 
     if (unused()) schedule_.next_job = 0;
     if (unused() && (draft.new_entries >= draft.bounds().unsummarized_entries || draft.new_losses ||
-                     snapshots_expire_at() <= from_.complete_through || !new_columns_.empty()))
+                     snapshots_expire_at() <= from_.complete_through || changes_columns()))
       draft.operation = Operation::summarize;
   }
 
   // Requests that the sink's list of live data files be rebuilt from the Iceberg table, and returns true, if
-  // an erasure of client data is due and the list may lack the oldest files, which the erasure would then
+  // an erasure of client data or a fill is due and the list may lack the oldest files, which it would then
   // miss. That happens if a commit's manifest was lost before maintenance began.
   bool schedule_rebuild(const Draft& draft) {
     const bool table_has_more = draft.inventory.first_k > 1 && table_.snapshot_id() == from_.pointer.k &&
                                 table_.metadata.windows_omitted == 0;
-    if (!table_has_more || !has_due_erasures(draft)) {
+    const lake::Columns& columns = draft.pointer.columns;
+    const bool has_successors = next_columns(columns, columns.revision).revision != columns.revision;
+    if (!table_has_more || !(has_successors || has_due_erasures(draft))) {
       schedule_.rebuild = Rebuild::no;
       return false;
     }
@@ -351,8 +399,20 @@ class Maintainer::Pass {
     co_return usable;
   }
 
+  // If the table's user-defined columns are to change, maintenance commits the new schema. An idle queue
+  // commits no records, so the change would otherwise never reach its table.
+  void follow_declarations() {
+    if (!columns_row_ || from_.pointer.dropped) return;
+    const ColumnRules rules{.mode = job_.sink.unit.columns,
+                            .why_no_trees = job_.sink.calls.why_no_trees(),
+                            .has_records = false,
+                            .schema_bytes = [this] { return table_.metadata.schema_bytes(); }};
+    declared_ = declared_columns(from_.pointer, columns_row_, rules).columns;
+  }
+
   Task<void> prepare_window() {
     Draft draft(job_, owner_.lease_, from_.pointer, from_.complete_through);
+    draft.policy = policy_;
     const CheckIndex check{repairs()};
     if (repairs()) {
       const auto rebuilt = co_await rebuild_inventory(draft, table_);
@@ -386,8 +446,11 @@ class Maintainer::Pass {
                                 .expired_before = draft.inventory.expired_before,
                                 .files_removed = draft.removed.size(),
                                 .files_written = draft.added.size(),
-                                .columns = new_columns_,
-                                .first_upload = draft.first_upload};
+                                .first_upload = draft.first_upload,
+                                .declared = declared_,
+                                .filled_revision = filled_revision_,
+                                .misfits = misfits_of(draft.inventory),
+                                .former_misfits = draft.pointer.misfits};
     for (const LiveFile& file : draft.added) owner_.prepared_->bytes_written += file.object.bytes;
     for (const LiveFile& file : draft.removed) std::erase(owner_.context_.row.missing_files, file.object.key);
   }
@@ -399,7 +462,9 @@ class Maintainer::Pass {
   TablePolicy policy_;
   std::uint64_t policy_version_ = 0;
   MaintenanceState state_;
-  std::string new_columns_;
+  std::optional<std::string> columns_row_;
+  lake::Columns declared_ = from_.pointer.columns;
+  int filled_revision_ = 0;
   iceberg::Table table_;
   bool repair_failed_ = false;
   std::string error_;  // the first error in this round of table maintenance
@@ -460,15 +525,30 @@ MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t comp
   // committed new records. The table must keep those, so only its old files are removed then.
   const bool revived = prepared_->operation == Operation::drop && pointer.k > prepared_->through_k;
   const SinkContext& sink = context_.sink;
-  return MaintenanceIntent{.k = pointer.k + 1,
+  MaintenanceIntent intent{.k = pointer.k + 1,
                            .operation = revived ? Operation::expire : prepared_->operation,
                            .bucket = sink.unit.bucket,
                            .prefix = context_.path.prefix,
                            .writer = lake::writer_string(sink.unit.kind, sink.version),
                            .inventory = prepared_->inventory,
                            .at = complete_through,
-                           .expired_before = prepared_->expired_before,
-                           .columns = prepared_->columns};
+                           .expired_before = prepared_->expired_before};
+  if (intent.operation == Operation::drop) return intent;
+
+  // A window that has committed since the pass began has read the declarations itself, and perhaps newer
+  // ones.
+  const lake::Columns& declared = pointer.k == prepared_->through_k ? prepared_->declared : pointer.columns;
+  if (const lake::Columns next = next_columns(declared, prepared_->filled_revision);
+      next != pointer.columns) {
+    intent.columns = lake::encode_columns(next);
+    if (next.is_tree()) intent.tree = next.revision;
+  }
+
+  Misfits misfits = pointer.misfits;
+  misfits.subtract(prepared_->former_misfits);
+  misfits.add(prepared_->misfits);
+  if (misfits != pointer.misfits) intent.misfits = misfits.document();
+  return intent;
 }
 
 void Maintainer::committed(const MaintenanceIntent& intent) {
@@ -478,6 +558,7 @@ void Maintainer::committed(const MaintenanceIntent& intent) {
   status.files_written += done.files_written;
   status.bytes_written += done.bytes_written;
   context_.maintenance_wanted = true;
+  if (intent.operation == Operation::drop) context_.schedule.filled_revision = 0;  // revisions begin again
   context_.log.info("maintenance_committed",
                     {{"k", intent.k},
                      {"operation", boost::describe::enum_to_string(intent.operation, "")},

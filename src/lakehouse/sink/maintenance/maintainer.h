@@ -18,6 +18,11 @@
 // former owner leaves only unreferenced objects. The files that a window removes from the table stay in the
 // bucket, until a later pass deletes them (sweep.h).
 //
+// Columns change in the same way. A pass that finds every file filled lets the successors take the place of
+// their columns (lake/inference.h). That is safe although windows commit meanwhile, because those are written
+// with columns that have the successors already. The change is applied to the pointer's columns only when the
+// intent is written, so the fields that those windows have added stay.
+//
 // A pass checks for missing files, sweeps, and prepares at most one window. With maintenance turned off it
 // only checks. See docs/formats/maintenance.md.
 #pragma once
@@ -73,8 +78,11 @@ class Maintainer {
     std::uint64_t through_k;
     std::int64_t expired_before;
     std::uint64_t files_removed, files_written, bytes_written = 0;
-    std::string columns = {};  // the table's new user-defined columns as JSON; empty if unchanged
     ManifestObject first_upload = {};
+    lake::Columns declared = {};  // what the operator's declarations make of the columns as of `through_k`
+    int filled_revision = 0;      // every file has the successors up to this revision of the columns
+    // The misfits in the files of the new inventory, and those that the pointer had at `through_k`.
+    Misfits misfits = {}, former_misfits = {};
   };
   bool table_current(const Committed& pointer) const;
   Task<void> run_pass(MaintenanceStart from);

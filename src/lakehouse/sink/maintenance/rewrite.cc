@@ -49,13 +49,27 @@ std::optional<std::uint32_t> decoded_through(const LiveFile& file, std::string_v
   return file.decoded_source.empty() || file.decoded_source == source ? file.decoded_through : std::nullopt;
 }
 
-bool may_lack_decoded_values(const LiveFile& file) {
+bool may_lack_decoded_values(const Draft& draft, const LiveFile& file) {
+  const auto lacks_keys = [&file](const lake::Column& column) {
+    return column.pointer == lake::kKeyPointer && file.object.misfits.count_of(column.id) > 0;
+  };
+  if (std::ranges::any_of(draft.pointer.columns, lacks_keys)) return true;
+
   bool null_payloads = false, binary_values = false;
   for (const lake::ColumnStatistics& column : file.object.statistics) {
     if (column.field_id == lake::kPayloadFieldId) null_payloads = column.null_count > 0;
     if (column.field_id == lake::kValueFieldId) binary_values = column.null_count < column.value_count;
   }
   return null_payloads && binary_values;
+}
+
+bool is_to_be_decoded_again(const Draft& draft, const LiveFile& file) {
+  const TablePolicy& policy = draft.policy;
+  const bool in_range = file.min_ts < policy.decode_to && file.max_ts >= policy.decode_from;
+  if (!draft.decodes || !in_range || file.decoded_for >= policy.decode_at) return false;
+  if (!policy.decode_replaces) return may_lack_decoded_values(draft, file);
+  return std::ranges::count(file.object.statistics, lake::kValueFieldId, &lake::ColumnStatistics::field_id) >
+         0;
 }
 
 // Reads about `step_bytes` of records from an object that is wholly in memory. Returns whether its end was
@@ -87,9 +101,10 @@ class Rewrite {
 
   Rewrite(Draft& draft, FileRun inputs, RecordFilter drops)
       : draft_(draft), sink_(draft.context.sink), inputs_(inputs), drops_(std::move(drops)) {
-    if (draft.decodes && !drops_)
-      decoder_.emplace(sink_.schemas->compiled(sink_.schemas->source()), json_bytes_max(sink_.node),
-                       ValueDecoder::kUnlimitedCredit);
+    if (!draft.decodes || drops_) return;
+    decoder_.emplace(sink_.schemas->compiled(sink_.schemas->source()), json_bytes_max(sink_.node),
+                     ValueDecoder::kUnlimitedCredit);
+    decoder_->set_columns(draft.pointer.columns);
   }
   Rewrite(const Rewrite&) = delete;
   ~Rewrite() { draft_.context.report_memory(0); }
@@ -258,10 +273,12 @@ class Rewrite {
   void mark_decoded(LiveFile& output) const {
     output.decoded_through = LiveFile::kAllSchemas;
     if (decoder_) {
+      output.decoded_for = draft_.policy.decode_at;
       if (!decoder_->unknown_ids().empty()) output.decoded_through = draft_.pointer.decoding.schema_row;
       if (decoder_->undecoded() > 0) output.decoded_source = sink_.schemas->source();
       return;
     }
+    output.decoded_for = std::ranges::min_element(inputs_, {}, &LiveFile::decoded_for)->decoded_for;
     output.decoded_source = std::ranges::max_element(inputs_, {}, &LiveFile::decoded_source)->decoded_source;
     for (const LiveFile& input : inputs_)
       output.decoded_through =
@@ -279,6 +296,10 @@ class Rewrite {
     if (inputs_.size() > 2) limits.input_memory_bytes = 2 * input_memory_bytes();
 
     Merge merge(scans_, limits, drops_, decoder_ ? &*decoder_ : nullptr);
+    const auto is_asked_for = [this](const LiveFile& file) { return is_to_be_decoded_again(draft_, file); };
+    if (draft_.policy.decode_replaces && std::ranges::any_of(inputs_, is_asked_for))
+      merge.decode_again(draft_.policy.decode_from, draft_.policy.decode_to);
+
     std::unique_ptr<lake::RecordWriter> output;
     while (true) {
       if (!output) output = make_output();
@@ -313,8 +334,12 @@ class Rewrite {
                   .min_ts = std::ranges::min_element(inputs_, {}, &LiveFile::min_ts)->min_ts,
                   .max_ts = std::ranges::max_element(inputs_, {}, &LiveFile::max_ts)->max_ts};
     file.object.key = "output." + extension;
-    if (file.parquet())
-      file.columns_hash = hash_of(draft_.pointer.columns) + (small_groups_ ? kLookupHashIncrement : 0);
+    if (file.parquet()) {
+      const lake::Columns& columns = draft_.pointer.columns;
+      file.columns_hash = hash_of(columns) + (small_groups_ ? kLookupHashIncrement : 0);
+      file.revision = tree_revision(columns);
+      file.object.misfits = Misfits::of(columns, output->misfits());
+    }
     file.object.records = output->records();
 
     FileScan scan(file.object, UINT64_MAX);
@@ -325,6 +350,9 @@ class Rewrite {
       body = std::make_shared<const Bytes>(*std::move(bytes));
       file.object.bytes = body->size();
       Status status = scan.supply(body);
+      // A merge must not leave a file that no later erasure can open.
+      if (status && file.parquet() && inputs_.size() > 1)
+        status = lake::check_footer_memory(*body, download_bytes_max(sink_.unit, sink_.node));
       if (status && file.parquet()) status = add_statistics(file.object, *body);
       if (!status) return std::move(status).error();
       return scan_one_step(scan, step_bytes_);
@@ -387,12 +415,15 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
   const auto has_old_columns =
       [&draft, hash = hash_of(draft.pointer.columns),
        lookups = sink.calls.reads_beyond_retention(draft.context.queue)](const LiveFile& file) {
+        if (is_rewrite_due(draft, file)) return true;
         if (draft.decodes &&
             decoded_through(file, draft.context.sink.schemas->source()) < draft.pointer.decoding.schema_row &&
-            may_lack_decoded_values(file))
+            may_lack_decoded_values(draft, file))
           return true;
         if (file.columns_hash == hash + kLookupHashIncrement) return false;
-        return file.columns_hash != hash || (lookups && file.object.bytes > kMiB);
+        // With a tree, a file from before it is filled within a budget, and not here.
+        if (file.columns_hash != hash) return !draft.pointer.columns.is_tree();
+        return lookups && file.object.bytes > kMiB;
       };
 
   return {.target_bytes = merged_file_bytes(sink),
@@ -402,6 +433,10 @@ MergePolicy merge_policy(const Draft& draft, FileRun group, bool closed) {
 }
 
 }  // namespace
+
+bool is_rewrite_due(const Draft& draft, const LiveFile& file) {
+  return (draft.fill && draft.fill->contains(file)) || is_to_be_decoded_again(draft, file);
+}
 
 Task<JobResult<std::string>> merge_group(Draft& draft, std::span<const LiveFile> group, bool closed) {
   const MergePolicy policy = merge_policy(draft, group, closed);

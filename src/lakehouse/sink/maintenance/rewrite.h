@@ -14,6 +14,10 @@
 
 namespace queen::sink {
 
+// Returns whether `file` is to be rewritten without waiting for the end of its Iceberg partition: to fill its
+// columns, or because an operator wants its values decoded again.
+bool is_rewrite_due(const Draft& draft, const LiveFile& file);
+
 // Does one round of merging, or nothing, on consecutive Parquet files of one Iceberg partition. `closed` says
 // that the partition gets no more files. A damaged or missing file stays, and the files around it are merged;
 // the result is then an error message that names it, and otherwise empty. On an error, do not commit `draft`.

@@ -51,6 +51,7 @@ void RecordDigest::add(const lake::Record& record) {
   for (const BytesView field : {message_id, trace_id, producer, incarnation})
     chain = field.empty() ? chain + 1 : xxh3_64(field, chain);
   if (!record.decoded.empty()) chain ^= xxh3_64(record.decoded);
+  if (!record.decoded_key.empty()) chain = xxh3_64(record.decoded_key, chain);
   add(RecordDigest{1, chain});
 }
 

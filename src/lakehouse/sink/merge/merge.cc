@@ -25,10 +25,7 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
 
     if (output.records() > 0 && output.encoded_bytes() >= limits_.output_bytes) return Step::output_full;
     lake::Record record = *std::exchange(current_.record, nullptr);
-    if (decoder_ != nullptr && record.decoded.empty()) {
-      fill(record);
-      bytes += decoder_->wasted_bytes();
-    }
+    if (decoder_ != nullptr) bytes += fill(record);
     bytes += step_bytes_of(record);
     if (drops_ && drops_(record))
       dropped_.add(record);
@@ -38,16 +35,25 @@ Result<Merge::Step> Merge::step(lake::RecordWriter& output, std::uint64_t step_b
   return Step::paused;
 }
 
-void Merge::fill(lake::Record& record) {
-  // Decode the record's binary value to JSON. Passing 0 as the output file's size so far turns off the
-  // decoder's limit on that size, which is not needed because the merge splits its output.
-  const std::string_view json = decoder_->decode(record, 0);
-  if (json.empty()) return;
-  RecordDigest before, after;
-  before.add(record);
-  record.decoded = json;
-  after.add(record);
-  filled_.hash += after.hash - before.hash;
+// Decodes the record's binary value and its key to JSON. Returns the bytes that a failed attempt has wasted.
+std::uint64_t Merge::fill(lake::Record& record) {
+  const bool replaces = replaced_.first <= record.ts && record.ts < replaced_.second;
+  const bool wants_value = replaces || record.decoded.empty();
+
+  // Passing 0 as the output file's size so far turns off the decoder's limit on that size, which is not
+  // needed because the merge splits its output.
+  const std::string_view value = wants_value ? decoder_->decode(record, 0) : "";
+  const std::string_view key = replaces || record.decoded_key.empty() ? decoder_->decode_key(record) : "";
+
+  if (!value.empty() || !key.empty()) {
+    RecordDigest before, after;
+    before.add(record);
+    if (!value.empty()) record.decoded = value;
+    if (!key.empty()) record.decoded_key = key;
+    after.add(record);
+    filled_.hash += after.hash - before.hash;
+  }
+  return wants_value ? decoder_->wasted_bytes() : 0;
 }
 
 Status Merge::read_current() {

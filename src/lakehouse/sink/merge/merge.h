@@ -34,6 +34,9 @@ class Merge {
   // JSON yet.
   Merge(std::deque<FileScan>& inputs, Limits limits, RecordFilter drops, ValueDecoder* decoder = nullptr);
 
+  // Makes the decoder also replace the JSON of the records in [from_us, to_us), where it can.
+  void decode_again(std::int64_t from_us, std::int64_t to_us) { replaced_ = {from_us, to_us}; }
+
   // Writes about `step_bytes` of merged records to `output`. Errors: those of FileScan and of `output`, which
   // rejects the records of the file input() if they are out of order.
   Result<Step> step(lake::RecordWriter& output, std::uint64_t step_bytes);
@@ -52,7 +55,7 @@ class Merge {
     std::uint64_t memory_bytes = 0;
     bool operator>(const Head& other) const;
   };
-  void fill(lake::Record& record);
+  std::uint64_t fill(lake::Record& record);
   Status read_current();
   bool choose_current();
 
@@ -60,6 +63,7 @@ class Merge {
   const Limits limits_;
   const RecordFilter drops_;
   ValueDecoder* const decoder_;
+  std::pair<std::int64_t, std::int64_t> replaced_ = {};
   Head current_;             // the input file that has the next record to write, or must be read next
   std::vector<Head> heap_;   // min-heap of the other input files that are partly read
   std::size_t started_ = 1;  // how many input files the merge has begun to read

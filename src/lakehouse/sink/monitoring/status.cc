@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <boost/describe/enum_to_string.hpp>
+#include <set>
 
 #include "json/writer.h"
 #include "lake/record_writer.h"
@@ -84,6 +85,31 @@ std::string assignment_json(const AssignmentState& assignment) {
 }
 
 }  // namespace
+
+ColumnsStatus describe_columns(const Committed& pointer) {
+  ColumnsStatus out{.automatic = pointer.columns.automatic};
+  const lake::Columns tree = lake::next_tree(pointer.columns);  // for the ids of a flat list
+  const std::vector<lake::ColumnPath> paths = lake::paths_of(tree);
+  // A queue whose payloads are never objects has no columns, and nothing for an operator to do.
+  if (!tree.empty()) out.unplaced_rows = pointer.misfits.unplaced_rows();
+
+  std::set<int> repaired;
+  for (const lake::ColumnPath& path : paths) {
+    if (path.column->replaces == 0) continue;
+    const auto former =
+        std::ranges::find(paths, path.column->replaces, [](auto& one) { return one.column->id; });
+    out.repairs.push_back({.column = former->name, .successor = path.name});
+    lake::each_column({former->column, 1}, [&](const lake::Column& column) { repaired.insert(column.id); });
+  }
+
+  for (const lake::ColumnPath& path : paths) {
+    const std::uint64_t misfits = pointer.misfits.count_of(path.column->id);
+    if (misfits <= out.misfits || repaired.contains(path.column->id)) continue;
+    out.misfit_column = path.name;
+    out.misfits = misfits;
+  }
+  return out;
+}
 
 std::string_view name_of(QueueState state) {
   return boost::describe::enum_to_string(state, "");

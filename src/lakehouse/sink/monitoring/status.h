@@ -57,8 +57,34 @@ struct MaintenanceStatus {
   std::int64_t expired_before = 0;  // µs; older records may have been removed by the table's retention
   // Totals since the sink started on this node.
   std::uint64_t files_removed = 0, files_written = 0, bytes_written = 0, objects_deleted = 0;
-  std::string error;  // why the last maintenance of the table failed; empty if it did not
+  std::uint64_t waiting_fill_bytes = 0;  // see ColumnsStatus
+  std::string error;                     // why the last maintenance of the table failed; empty if it did not
 };
+
+// What an operator should know about the values that a queue's columns lack.
+struct ColumnsStatus {
+  // A column that lacks some values, and the one that will replace it. Names include those around them.
+  struct Repair {
+    std::string column, successor;
+    bool operator==(const Repair&) const = default;
+    BOOST_DESCRIBE_CLASS(Repair, (), (column, successor), (), ())
+  };
+  std::vector<Repair> repairs = {};
+  // Of the other columns, the one with the most misfits, and their number. Empty if none has any.
+  std::string misfit_column = {};
+  std::uint64_t misfits = 0;
+  std::uint64_t unplaced_rows = 0;  // rows with a value that has no column
+  bool automatic = false;
+  // The size of the files to be filled, if that is too much to do without a request; otherwise 0.
+  std::uint64_t waiting_fill_bytes = 0;
+  std::optional<std::string> warning = {};
+  bool operator==(const ColumnsStatus&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(ColumnsStatus, (),
+                      (repairs, misfit_column, misfits, unplaced_rows, automatic, waiting_fill_bytes,
+                       warning))
+// Fills in what follows from the pointer: all but the last two members.
+ColumnsStatus describe_columns(const Committed& pointer);
 
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
@@ -96,6 +122,7 @@ struct QueueRow {
   std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
   std::uint64_t misfits = 0;    // values stored as NULL because they did not fit the type of their column
   std::uint64_t undecoded = 0;  // binary values that were stored without decoded JSON
+  ColumnsStatus columns;
   std::string columns_warning;  // why the user-defined columns for the queue are ignored; empty if they apply
 };
 

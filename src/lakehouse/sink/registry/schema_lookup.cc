@@ -84,9 +84,10 @@ class SchemaLookup {
     co_return co_await stored(highest_row(found_));
   }
 
-  // Returns whether the result lacks a schema because the registry has answered "not found".
+  // Returns whether the result lacks the schema of a value because the registry has answered "not found".
   bool has_unknown_id() const {
-    return std::ranges::any_of(not_found_, [&](schema::SchemaId id) { return !found_.contains(id); });
+    return std::ranges::any_of(not_found_,
+                               [&](schema::SchemaId id) { return !found_.contains(id) && ids_.at(id) > 0; });
   }
 
  private:
@@ -160,7 +161,7 @@ class SchemaLookup {
       for (const schema::SchemaId id : turn) {
         if (stop_ || std::ssize(missed) >= (context_.now_us() < slow_at_us ? misses_max : kSlowMissesMax))
           co_return;
-        if (found_.contains(id) || missed.contains(id)) continue;
+        if (found_.contains(id) || missed.contains(id) || (skips_keys_ && ids_.at(id) == 0)) continue;
         co_await fetch(id);
         if (stop_ && stop_->state == QueueState::failed) stop_->awaited_schemas.emplace(1, id);
         if (!found_.contains(id)) missed.insert(id);
@@ -177,6 +178,13 @@ class SchemaLookup {
     if (stop_) co_return;
     if (error.code == Errc::not_found) co_return not_found_.push_back(id);
     if (error.code != Errc::unavailable) co_return remember_unusable(id, error.what);
+
+    // A number in eight bytes looks like a framed key. A topic that has nothing else with a schema does not
+    // wait.
+    if (ids_.at(id) == 0 && found_.empty()) {
+      skips_keys_ = true;
+      co_return;
+    }
 
     // Asking for a schema id that does not exist shows whether the whole registry is down, or fails only for
     // `id`.
@@ -238,7 +246,8 @@ class SchemaLookup {
   const std::string source_;
   StoredSchemas found_;
   std::vector<schema::SchemaId> not_found_;
-  bool refused_ = false;  // the schema registry is up, but has failed the request for some schema id
+  bool skips_keys_ = false;  // the ids that only keys have are not looked up any more
+  bool refused_ = false;     // the schema registry is up, but has failed the request for some schema id
   // Monotonic time since which the registry has failed for single schema ids.
   std::int64_t refused_since_us_ = 0;
   std::optional<RunStop> stop_;
@@ -273,15 +282,19 @@ Task<FoundSchemas> look_up_patiently(QueueContext& context, Lease& lease, const 
   co_return found;
 }
 
-// Counts how many of a window's binary values have each schema id. Returns nullopt if it has no binary value.
-std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan) {
+// Counts how many of a window's binary values have each schema id. Returns nullopt if it has nothing to
+// decode. The ids of keys are listed but not counted: many keys only look framed, and must neither crowd out
+// the ids of values nor make the window wait.
+std::optional<SchemaIdCounts> count_schema_ids(const WindowPlan& plan, const WindowFormat& format) {
   std::optional<SchemaIdCounts> ids;
   for (const PlannedPartition& partition : plan.partitions)
     for (const RecordView& record : partition.records()) {
       const MessageContent content = MessageContent::of(record.payload);
-      if (!content.binary) continue;
+      const auto key_id = format.columns.is_tree() ? key_schema_id(content) : std::nullopt;
+      if (!content.binary && !key_id) continue;
       if (!ids) ids.emplace();
-      if (const auto id = schema::framed_id(content.value)) ids->add(*id);
+      if (key_id) ids->add(*key_id, 0);
+      if (const auto id = content.binary ? schema::framed_id(content.value) : std::nullopt) ids->add(*id);
     }
   return ids;
 }
@@ -296,10 +309,10 @@ Task<std::optional<RunStop>> pause_for_schemas(QueueContext& context, Lease& lea
 // Calls `find` with the schema ids in the window's records, and repeats it while it fails. Returns nullopt if
 // the window has no binary value.
 Task<std::optional<FoundSchemas>> wait_for_schemas(
-    QueueContext& context, Lease& lease, const WindowPlan& plan,
+    QueueContext& context, Lease& lease, const WindowPlan& plan, const WindowFormat& format,
     std::function<Task<FoundSchemas>(const SchemaIdCounts&)> find) {
   std::optional<SchemaIdCounts> ids;
-  const auto count = [&] { ids = count_schema_ids(plan); };
+  const auto count = [&] { ids = count_schema_ids(plan, format); };
   co_await context.sink.run_for_partitions(plan.records, count);
   while (ids) {
     FoundSchemas found = co_await find(*ids);
@@ -314,6 +327,12 @@ Task<std::optional<FoundSchemas>> wait_for_schemas(
     if (stop) co_return FoundSchemas(tl::unexpected(*stop));
   }
   co_return std::nullopt;
+}
+
+ValueDecoder make_decoder(StoredSchemas schemas, const WindowFormat& format) {
+  ValueDecoder decoder(std::move(schemas), format.decoding->json_bytes_max);
+  decoder.set_columns(format.columns);
+  return decoder;
 }
 
 }  // namespace
@@ -341,11 +360,11 @@ Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const Wi
     if (stop) co_return tl::unexpected(*stop);
     co_return schemas;
   };
-  auto found = co_await wait_for_schemas(context, lease, plan, find);
+  auto found = co_await wait_for_schemas(context, lease, plan, format, find);
   if (!found) co_return std::nullopt;
   if (!*found) co_return tl::unexpected(std::move(found->error()));
   format.decoding = Decoding{sink.schemas->source(), highest_row(**found), json_bytes_max(sink.node)};
-  co_return ValueDecoder(std::move(**found), format.decoding->json_bytes_max);
+  co_return make_decoder(std::move(**found), format);
 }
 
 Task<WindowDecoder> restore_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
@@ -355,11 +374,11 @@ Task<WindowDecoder> restore_decoder(QueueContext& context, Lease& lease, const W
     SchemaLookup lookup(context, lease, ids, format.decoding->source);
     co_return co_await lookup.stored(format.decoding->schema_row);
   };
-  auto found = co_await wait_for_schemas(context, lease, plan, find);
+  auto found = co_await wait_for_schemas(context, lease, plan, format, find);
   if (!found) co_return std::nullopt;
   if (!*found) co_return tl::unexpected(std::move(found->error()));
   context.log.info("redo_decodes", {{"k", plan.bounds.k}, {"schemas", (*found)->size()}});
-  co_return ValueDecoder(std::move(**found), format.decoding->json_bytes_max);
+  co_return make_decoder(std::move(**found), format);
 }
 
 Task<RunStop> await_schemas(QueueContext& context, Lease& lease, const RunStop& stop) {

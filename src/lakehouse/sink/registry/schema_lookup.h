@@ -30,9 +30,10 @@ struct LookupHistory {
 // The decoder for a window's binary values; unset if they are not decoded. choose_decoder() and
 // restore_decoder() retry until they are interrupted, and meanwhile the queue is unhealthy.
 using WindowDecoder = tl::expected<std::optional<ValueDecoder>, RunStop>;
-// Finds and checks the schemas for the first attempt to upload a window, records the choice in
-// `format.decoding`, and returns the decoder. If it has to wait for the registry while memory is short, it
-// returns an error with `awaited_schemas`. The caller then frees its records and calls await_schemas().
+// Finds and checks the schemas for the first attempt to upload a window with `format.columns`, records the
+// choice in `format.decoding`, and returns the decoder. If it has to wait for the registry while memory is
+// short, it returns an error with `awaited_schemas`. The caller then frees its records and calls
+// await_schemas().
 Task<WindowDecoder> choose_decoder(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                    WindowFormat& format, LookupHistory& history);
 // Returns the decoder for repeating an interrupted upload, from the stored schemas that `format` names. It

@@ -216,6 +216,7 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   row.table.reset();
   row.glue.reset();
   row.missing_files.clear();
+  row.columns = {};
   row.columns_warning.clear();
   sink.board.health_forget(context_.queue);
   context_.set_state(QueueState::held);

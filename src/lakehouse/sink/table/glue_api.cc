@@ -17,26 +17,36 @@ std::string glue_text(std::string_view json, const std::vector<std::string>& pat
   return string_of(value_at_pointer(json, path).value_or(JsonValue())).value_or("");
 }
 
-std::string glue_type(std::string_view field) {
-  if (glue_text(field, {"name"}) == "_headers") return "array<struct<name:string,value:binary>>";
-  std::string type = glue_text(field, {"type"});
-  std::erase(type, ' ');
-  if (type == "long") return "bigint";
-  return type == "timestamptz" ? "timestamp" : type;
+// Glue has the types of Hive.
+std::string glue_type(const lake::Column& column) {
+  using enum lake::ColumnType;
+  if (column.type == list) return fmt::format("array<{}>", glue_type(column.fields.back()));
+  if (column.type == map) return fmt::format("map<string,{}>", glue_type(column.fields.back()));
+  if (column.type == int64) return "bigint";
+  if (column.type == timestamp_ntz) return "timestamp";
+  if (column.type != structure) return lake::type_name(column);
+
+  std::string fields;
+  for (const lake::Column& field : column.fields)
+    fields += fmt::format("{}{}:{}", fields.empty() ? "" : ",", field.name, glue_type(field));
+  return fmt::format("struct<{}>", fields);
 }
 
 // Query engines take the schema from the metadata file. The columns in Glue are only for people who browse
 // the catalog.
 void write_glue_columns(JsonWriter& json, const Committed& pointer) {
-  iceberg::TableMetadata table;
-  table.fields = pointer.columns;
-  table.message_columns = pointer.message_columns;
-  const std::string schema = iceberg::encode_schema(table.fields, table.schema_id()), path[] = {"fields"};
+  const iceberg::Fields typed = iceberg::fields_of(pointer.columns);
+  const std::string schema =
+      iceberg::encode_schema(typed, iceberg::schema_id_of(typed, pointer.message_columns));
+  const std::string path[] = {"fields"}, type_path[] = {"type"};
   const std::vector<JsonValue> fields = elements_of(value_at_pointer(schema, path).value()).value();
+
   json.name("Columns").open('[');
   for (const JsonValue& field : fields) {
+    lake::Column column;
+    iceberg::parse_field_type(value_at_pointer(field.text, type_path).value(), column);
     json.open('{').name("Name").text(glue_text(field.text, {"name"}));
-    json.name("Type").text(glue_type(field.text)).close('}');
+    json.name("Type").text(glue_type(column)).close('}');
   }
   json.close(']');
 }

@@ -92,6 +92,13 @@ Task<Result<Committed>> GluePublisher::read_pointer() {
   Committed pointer = read->row ? parse_committed(read->row->value).value_or(Committed()) : Committed();
   if (!pointer.dropped && !pointer.table.starts_with(table_.location + '/'))
     co_return Error{Errc::unavailable, "the table is being rebuilt or moved"};
+  if (!pointer.columns.is_tree()) co_return pointer;
+
+  const std::string key = tree_key(context_.sink.unit.sink, context_.queue, pointer.columns.revision);
+  const auto tree = co_await context_.sink.calls.kv_one(kv_get(key));
+  if (!tree) co_return Error{Errc::unavailable, format_error("kv columns", tree.error())};
+  if (!tree->row || !pointer.load_tree(tree->row->value))
+    co_return Error{Errc::unavailable, "the table's columns are being changed"};
   co_return pointer;
 }
 

@@ -54,6 +54,8 @@ class TableWriter {
   // Returns whether the Iceberg table still lacks some of the sink's commits, and catch_up() is due to add
   // them.
   bool adopting() const { return adoption_ && context_.now_us() >= retry_at_us_; }
+  // Returns the size of the schemas that the table keeps; 0 until it is loaded.
+  std::size_t schema_bytes() const { return stored_ ? stored_->table.metadata.schema_bytes() : 0; }
   // Updates the queue's status and the table's version-hint.text, if they do not show the committed Iceberg
   // snapshot yet.
   Task<void> publish();

@@ -31,22 +31,22 @@ TEST(QueueColumns, AddedColumnsBecomeNewSchemasAndMisfitsAreCounted) {
     EXPECT_EQ(snapshot.schema_id, snapshot.id - 1);
   const lake::ColumnStatistics& counts = table.files.at(2).columns.at(5);
   EXPECT_EQ(load_le<std::int64_t>(counts.upper_bound.value().data()), 2);
-  EXPECT_THAT(env.manifest(3).misfits, ElementsAre(0, 2));
+  EXPECT_THAT(env.manifest(3).misfits, ElementsAre(::testing::Pair(lake::typed_field_id(1), 2)));
   EXPECT_EQ(node.row().misfits, 2U);
   EXPECT_EQ(node.counters().queues.at(kQueue).misfits, 2U);
 }
 
-TEST(QueueColumns, MisfitsOutlastARestartAndARenameButNotACorrection) {
+TEST(QueueColumns, MisfitsAreThoseInTheFilesWhateverTheirColumnIsNow) {
   TableEnv env;
   const auto commit_with = [&](const lake::Columns& wanted) {
     set_columns(
         env, env.committed_k() == 0 ? wanted : lake::evolve_columns(env.pointer().columns, wanted).value());
     env.run_windows(1, table_unit());
-    return env.pointer().misfits;
+    return env.pointer().misfits.counts_for(env.pointer().columns);
   };
   EXPECT_THAT(commit_with({kCount, {"at", "/n", kWhen.type}}), ElementsAre(0, 2));
   EXPECT_THAT(commit_with({{"time", "/n", kWhen.type}}), ElementsAre(4));
-  EXPECT_THAT(commit_with({{"time", "/time", kWhen.type}, kCount}), ElementsAre());
+  EXPECT_THAT(commit_with({{"time", "/time", kWhen.type}, kCount}), ElementsAre(4, 0));
   commit_with({});
   std::vector<std::size_t> schemas;
   const iceberg::TableMetadata table = env.check_table().metadata;

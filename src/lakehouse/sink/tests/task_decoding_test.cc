@@ -94,7 +94,7 @@ TEST_F(SinkDecoding, FillsPayloadAndColumnsAndCountsWhatItCannotDecode) {
   const auto node = start();
   run_for(40 * kSecond);
   EXPECT_THAT(decoded(), ElementsAre(kOne, "", "", ""));
-  EXPECT_THAT(pointer().misfits, ElementsAre(3));
+  EXPECT_EQ(pointer().misfits.values(), 3U);
   EXPECT_EQ(node->row().undecoded, 3U);
   EXPECT_EQ(node->counters().queues.at(kQueue).undecoded, 3U);
   EXPECT_THAT(node->row().last_error.value().message, HasSubstr("schema 3"));
@@ -165,6 +165,15 @@ TEST_F(SinkDecoding, ARegistryThatFailsAfterEveryWaitCannotHoldAWindow) {
   const auto node = start();
   run_for(100 * kSecond);
   EXPECT_THAT(decoded(), ElementsAre(""));
+}
+
+TEST_F(SinkDecoding, AnOutageDoesNotHoldJsonWhoseKeysOnlyLookFramed) {
+  unit.columns = ColumnMode::automatic;
+  down = true;
+  const BytesView number("\0\0\x01\x8b\xcf\xe5\x68\0", 8);
+  broker.push(kQueue, "p0", MessageContent{.value = kOne, .key = number}.encode());
+  mirror();
+  EXPECT_EQ(committed_k(), 1U);
 }
 
 TEST_F(SinkDecoding, WaitsForTheDataVersion) {
@@ -408,6 +417,53 @@ TEST_F(SinkDecoding, AMergeFillsOlderRowsOnceAndAgainForANewSchema) {
   run_for(200 * kSecond);
   EXPECT_THAT(decoded(), ElementsAre(kOne, kOne, kOne));
   EXPECT_EQ(node->row().maintenance->files_written, 2U);
+}
+
+class SinkDecodingAgain : public SinkDecoding {
+ protected:
+  SinkDecodingAgain() { unit.maintenance = true; }
+
+  void maintain() {
+    NodeSettings eager = quick_node();
+    eager.maintenance_interval_us = 10 * kSecond;
+    const auto node = start(eager);
+    run_for(200 * kSecond);
+  }
+  void decode_again(std::int64_t from_us, bool replaces) {
+    const TablePolicy request{.queue = kQueue,
+                              .decode_at = clock.wall_us(),
+                              .decode_from = from_us,
+                              .decode_to = clock.wall_us(),
+                              .decode_replaces = replaces};
+    broker.force_put(table_policy_key(kQueue), encode(request));
+    maintain();
+  }
+};
+
+TEST_F(SinkDecodingAgain, ARequestFindsASchemaThatWasImportedAgain) {
+  push_value(2);
+  maintain();
+  registered[2] = record_with("n");
+  maintain();
+  ASSERT_THAT(decoded(), ElementsAre(""));
+
+  decode_again(0, false);
+  EXPECT_THAT(decoded(), ElementsAre(kOne));
+}
+
+TEST_F(SinkDecodingAgain, DecodedRowsAreReplacedOnlyWhenAskedAndOnlyInTheRange) {
+  push_value(1);
+  maintain();
+  const std::int64_t between = clock.wall_us();
+  push_value(1);
+  maintain();
+  unit.registry.url = "http://other";
+  registered[1] = record_with("m");
+
+  decode_again(between, false);
+  EXPECT_THAT(decoded(), ElementsAre(kOne, kOne));
+  decode_again(between, true);
+  EXPECT_THAT(decoded(), ElementsAre(kOne, R"({"m":1})"));
 }
 
 }  // namespace

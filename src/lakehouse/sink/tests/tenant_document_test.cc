@@ -104,7 +104,8 @@ TEST(TenantDocument, EveryFieldMatchesItsVariable) {
       {"maxWindowMs", "1000"},     {"sink", "blue"},
       {"table", "Iceberg"},        {"maintenance", "true"},
       {"glueDatabase", "lake"},    {"glueEndpoint", "http://glue"},
-      {"glueWaitMs", "5"},         {"snapshotDays", "7"}};
+      {"glueWaitMs", "5"},         {"snapshotDays", "7"},
+      {"columns", "auto"}};
   std::map<std::string, std::string, std::less<>> variables = {{"QUEEN_S3_SECRET_KEY", "hush-hush"}};
   Fields fields;
   for (const auto& [field, text] : texts) {
@@ -219,7 +220,8 @@ TEST(TenantDocument, UnknownFieldErrorListsValidFields) {
       error_for(R"({"x":1})"),
       HasSubstr(
           "use queues, endpoint, region, bucket, accessKey, pathStyle, prefix, sse, sseKmsKeyId, format, "
-          "compression, parquetCodec, layout, align, table, snapshotDays, maintenance, start, targetMb, "
+          "compression, parquetCodec, layout, align, table, snapshotDays, maintenance, columns, start, "
+          "targetMb, "
           "maxWindowMs, sink"));
 }
 

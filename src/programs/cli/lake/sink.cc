@@ -1,4 +1,7 @@
 // The commands of `lake` that ask the broker about its sink, and edit typed columns.
+#include <map>
+
+#include "base/strings.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/interrupt.h"
@@ -51,52 +54,159 @@ Outcome show_sink(Invocation& in) {
   return {Exit::server, "the sink is not healthy: " + (error.empty() ? "see its queues" : error)};
 }
 
-Outcome show_columns(Invocation& in) {
-  const auto body = fetch_json(in, {.path = kColumnsPath});
-  if (!body) return body.error();
-  in.out().document(*body, columns_view());
-  for (const auto& [name, count] : JsonView(*body)["misfits"].fields())
-    if (count.integer() > 0 && in.out().format() == Format::table)
-      in.out().note(fmt::format("Values that did not fit {} and are NULL: {}", name, count.integer()));
+Outcome print_columns(Invocation& in, const std::string& body) {
+  const JsonView columns(body);
+  const bool is_table = in.out().format() == Format::table;
+  if (columns["schema"].is_null()) {
+    in.out().document(body, columns_view());
+    for (const auto& [name, count] : columns["misfits"].fields())
+      if (count.integer() > 0 && is_table)
+        in.out().note(fmt::format("Values that did not fit {} and are NULL: {}", name, count.integer()));
+    return {};
+  }
+
+  in.out().document(body, {"schema",
+                           {{"NAME", "name"},
+                            {"POINTER", "pointer"},
+                            {"TYPE", "type"},
+                            {"SOURCE", "source"},
+                            {"MISFITS", "misfits"},
+                            {"REPLACES", "replaces"}}});
+  if (!is_table) return {};
+  if (columns["automatic"].is_true()) in.out().note("New fields get columns automatically.");
+  for (const JsonView pointer : columns["ignored"].elements()) in.out().note("Ignored: " + pointer.text());
+  if (const std::int64_t rows = columns["unplacedRows"].integer(); rows > 0)
+    in.out().note(fmt::format("Rows with a value that has no column: {}", rows));
   return {};
 }
 
-enum class ColumnEdit : std::uint8_t { add, alter, drop };
+// The parts of a queue's declarations, as JSON texts, while a command edits them.
+struct ColumnLists {
+  explicit ColumnLists(JsonView current) : version(current["version"].json()) {
+    for (const auto& [name, list] :
+         {std::pair{"columns", &columns}, {"types", &types}, {"ignored", &ignored}})
+      for (const JsonView entry : current[name].elements()) list->emplace_back(entry.json());
+  }
 
-void write_altered(JsonWriter& out, JsonView column, JsonView changes) {
-  out.open('{');
-  for (const auto& [name, value] : column.fields())
-    if (changes[name].is_null()) out.name(name).raw(value.json());
-  for (const auto& [name, value] : changes.fields()) out.name(name).raw(value.json());
-  out.close('}');
+  std::string version;
+  std::vector<std::string> columns, types, ignored;
+  std::optional<std::string> mode;
+};
+
+// The route takes whole lists, and rejects them if the version has changed since they were read.
+Outcome put_columns(Invocation& in, const ColumnLists& lists, const ColumnLists& before) {
+  const auto body = fetch_json(in, {.method = "PUT", .path = kColumnsPath}, [&](Request& request) {
+    request.body.clear();
+    add_field(request.body, "version", lists.version);
+    add_field(request.body, "columns", json_array(lists.columns));
+    if (lists.types != before.types) add_field(request.body, "types", json_array(lists.types));
+    if (lists.ignored != before.ignored) add_field(request.body, "ignored", json_array(lists.ignored));
+    if (lists.mode) add_field(request.body, "mode", json_string(*lists.mode));
+  });
+  return body ? print_columns(in, *body) : body.error();
 }
 
-// The route takes the whole list, and rejects it if the version has changed since it was read.
-template <ColumnEdit edit>
+// Reads the columns, and stores them as `edit` has changed them. It returns what is wrong with the command,
+// if anything.
+using ColumnsEdit = std::optional<std::string> (*)(const Invocation& in, JsonView current,
+                                                   ColumnLists& lists);
+template <ColumnsEdit edit>
 Outcome edit_columns(Invocation& in) {
   const auto body = fetch_json(in, {.path = kColumnsPath});
   if (!body) return body.error();
   const JsonView current(*body);
-  const auto columns = current["columns"].elements();
-  const auto is_target = [&](JsonView column) {
-    return edit != ColumnEdit::add && column["name"].text() == in.text("NAME");
-  };
-  if (edit != ColumnEdit::add && std::ranges::none_of(columns, is_target))
-    return {Exit::user,
-            fmt::format("there is no column {}; `queenctl lake columns` lists them", *in.text("NAME"))};
-  return run_call(in, {.method = "PUT", .path = kColumnsPath, .view = columns_view()}, [&](Request& request) {
-    const std::string given = std::exchange(request.body, {});
-    JsonWriter out(request.body);
-    out.open('{').name("version").raw(current["version"].json()).name("columns").open('[');
-    for (const JsonView column : columns) {
-      if (!is_target(column))
-        out.raw(column.json());
-      else if (edit == ColumnEdit::alter)
-        write_altered(out, column, JsonView(given));
-    }
-    if (edit == ColumnEdit::add) out.raw(given);
-    out.close(']').close('}');
-  });
+  const ColumnLists before(current);
+  ColumnLists lists = before;
+  if (auto problem = edit(in, current, lists)) return {Exit::user, *std::move(problem)};
+  return put_columns(in, lists, before);
+}
+
+// Returns `column` with the members that the command gives.
+std::string with_given_members(const Invocation& in, JsonView column,
+                               std::initializer_list<const char*> options) {
+  std::map<std::string, std::string> members;
+  for (const auto& [name, value] : column.fields()) members[name] = value.json();
+  for (const char* option : options)
+    if (const auto text = in.text(option)) members[lower_ascii(option)] = json_string(*text);
+
+  std::string out;
+  for (const auto& [name, json] : members) add_field(out, name, json);
+  return out;
+}
+
+auto find_entry(std::vector<std::string>& entries, std::string_view member, std::string_view text) {
+  return std::ranges::find_if(
+      entries, [&](const std::string& entry) { return JsonView(entry)[member].text() == text; });
+}
+
+// Returns the pointer of the automatic column `name`, or why a command cannot take that name.
+tl::expected<std::string, std::string> automatic_pointer(JsonView current, std::string_view name) {
+  for (const JsonView field : current["schema"].elements()) {
+    if (field["name"].text() != name || !field["automatic"].is_true()) continue;
+    std::string pointer = field["pointer"].text();
+    if (pointer.ends_with("/*") && name.ends_with(".key"))
+      return tl::unexpected(fmt::format("{} is the key of a map; name the map or its value", name));
+    return pointer;
+  }
+  return tl::unexpected(fmt::format("there is no column {}; `queenctl lake columns` lists them", name));
+}
+
+std::optional<std::string> add_column(const Invocation& in, JsonView, ColumnLists& lists) {
+  lists.columns.push_back(with_given_members(in, JsonView(), {"NAME", "POINTER", "TYPE", "unit"}));
+  return std::nullopt;
+}
+
+std::optional<std::string> alter_column(const Invocation& in, JsonView current, ColumnLists& lists) {
+  const std::string name = *in.text("NAME");
+  if (const auto declared = find_entry(lists.columns, "name", name); declared != lists.columns.end()) {
+    *declared = with_given_members(in, JsonView(*declared), {"name", "pointer", "type", "unit"});
+    return std::nullopt;
+  }
+
+  const auto pointer = automatic_pointer(current, name);
+  if (!pointer) return pointer.error();
+  if (!in.text("type") || in.text("name") || in.text("pointer"))
+    return fmt::format(
+        "{} is an automatic column, which takes only --type and --unit; `queenctl lake add-column` "
+        "declares one with another name",
+        name);
+  if (const auto former = find_entry(lists.types, "pointer", *pointer); former != lists.types.end())
+    lists.types.erase(former);
+  const std::string entry = JsonObject().text("pointer", *pointer).str();
+  lists.types.push_back(with_given_members(in, JsonView(entry), {"type", "unit"}));
+  return std::nullopt;
+}
+
+std::optional<std::string> drop_column(const Invocation& in, JsonView current, ColumnLists& lists) {
+  const std::string name = *in.text("NAME");
+  if (const auto declared = find_entry(lists.columns, "name", name); declared != lists.columns.end()) {
+    lists.columns.erase(declared);
+  } else if (const auto pointer = automatic_pointer(current, name)) {
+    lists.ignored.push_back(json_string(*pointer));
+  } else {
+    return pointer.error();
+  }
+  return std::nullopt;
+}
+
+std::optional<std::string> restore_column(const Invocation& in, JsonView, ColumnLists& lists) {
+  const auto entry = find_entry(lists.ignored, "", *in.text("POINTER"));
+  if (entry == lists.ignored.end())
+    return fmt::format("{} is not ignored; `queenctl lake columns` lists those that are",
+                       *in.text("POINTER"));
+  lists.ignored.erase(entry);
+  return std::nullopt;
+}
+
+std::optional<std::string> set_mode(const Invocation& in, JsonView, ColumnLists& lists) {
+  lists.mode = in.text("mode");
+  return std::nullopt;
+}
+
+Outcome show_columns(Invocation& in) {
+  if (in.text("mode")) return edit_columns<set_mode>(in);
+  const auto body = fetch_json(in, {.path = kColumnsPath});
+  return body ? print_columns(in, *body) : body.error();
 }
 
 // A node looks up a new schema after it has responded.
@@ -112,6 +222,10 @@ Outcome suggest_columns(Invocation& in) {
   const auto body = fetch_suggestions(in);
   if (!body) return body.error();
   const JsonView found(*body);
+  if (found["automatic"].is_true()) {
+    in.out().result(*body, "The queue has automatic columns; `queenctl lake columns` lists them");
+    return Exit::nothing;
+  }
   const bool none = found["suggested"].is_nothing();
   if (const std::int64_t unknown = found["unknownSchemas"].integer(); unknown > 0) {
     const std::string problem = fmt::format(
@@ -153,35 +267,35 @@ Command suggest_columns_command() {
       .details = "Existing columns never change. The status is 4 if there is nothing to add."};
 }
 
-constexpr Option kTimeUnitOption{
-    "--unit", Type::text, "For a timestamp, what a number counts since 1970: d, s, ms, us or ns", "unit"};
+constexpr Option kTimeUnitOption{"--unit", Type::text,
+                                 "For a timestamp, what a number counts since 1970: d, s, ms, us or ns"};
 
 Command add_column_command() {
   return {
       .name = "add-column",
       .summary = "Copy a field of the payload into a typed column",
       .options = {kQueueArgument,
-                  {"NAME", Type::text, "The column", "name"},
-                  {"POINTER", Type::text, "The JSON pointer of the field, such as /customer/id", "pointer"},
-                  {"TYPE", Type::text, "An Iceberg type, such as string, long, double or decimal(12,2)",
-                   "type"},
+                  {"NAME", Type::text, "The column"},
+                  {"POINTER", Type::text, "The JSON pointer of the field, such as /customer/id"},
+                  {"TYPE", Type::text, "An Iceberg type, such as string, long, double or decimal(12,2)"},
                   kTimeUnitOption},
       .examples = {"queenctl lake add-column orders total /total 'decimal(12,2)'"},
-      .run = edit_columns<ColumnEdit::add>,
+      .run = edit_columns<add_column>,
       .details = "It applies from the next window. With maintenance on, compaction fills it for older rows."};
 }
 
 Command alter_column_command() {
   return {.name = "alter-column",
-          .summary = "Rename, correct or widen a typed column",
+          .summary = "Rename or correct a typed column, or change its type",
           .options = {kQueueArgument,
-                      {"NAME", Type::text, "The column"},
-                      {"--name", Type::text, "Its new name", "name"},
-                      {"--pointer", Type::text, "Its new JSON pointer", "pointer"},
-                      {"--type", Type::text, "A decimal with more digits and the same scale", "type"},
+                      {"NAME", Type::text, "The column, such as total or address.zip"},
+                      {"--name", Type::text, "Its new name"},
+                      {"--pointer", Type::text, "Its new JSON pointer"},
+                      {"--type", Type::text,
+                       "Its new type; if no column is nested or automatic, only a wider decimal"},
                       kTimeUnitOption},
           .examples = {"queenctl lake alter-column orders total --type 'decimal(18,2)'"},
-          .run = edit_columns<ColumnEdit::alter>,
+          .run = edit_columns<alter_column>,
           .details = "With a new name and a new pointer, it is a new column."};
 }
 
@@ -224,8 +338,10 @@ std::vector<Command> lake_sink_commands() {
                       "manifests keep the lost ranges."},
           {.name = "columns",
            .summary = "List the typed columns of a queue's Parquet files",
-           .options = {kQueueArgument},
-           .examples = {"queenctl lake columns orders"},
+           .options = {kQueueArgument,
+                       {"--mode", Type::text,
+                        "First set whether new fields get columns: auto, manual or default"}},
+           .examples = {"queenctl lake columns orders", "queenctl lake columns orders --mode auto"},
            .run = show_columns},
           suggest_columns_command(),
           add_column_command(),
@@ -234,8 +350,15 @@ std::vector<Command> lake_sink_commands() {
            .summary = "Remove a typed column",
            .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
            .examples = {"queenctl lake drop-column orders total"},
-           .run = edit_columns<ColumnEdit::drop>,
-           .details = "Its values stay in the payloads."}};
+           .run = edit_columns<drop_column>,
+           .details =
+               "Its values stay in the payloads. The field of an automatic column is ignored from then on."},
+          {.name = "restore-column",
+           .summary = "Give an ignored field an automatic column again",
+           .options = {kQueueArgument, {"POINTER", Type::text, "The field, as `lake columns` lists it"}},
+           .examples = {"queenctl lake restore-column orders /address/zip"},
+           .run = edit_columns<restore_column>,
+           .details = "The column returns with the next window that has the field."}};
 }
 
 }  // namespace queen::cli

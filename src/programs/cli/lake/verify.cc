@@ -156,7 +156,7 @@ class LakeObjectChecker {
         !object.statistics.empty() && (!sink::add_statistics(actual, bytes) || actual != object))
       add_finding("statistics", manifest, object.key,
                   "the manifest's column statistics differ from the object's");
-    if (manifest.columns.empty()) return {};
+    if (manifest.columns == lake::Columns()) return {};
     Status typed = lake::verify_typed_values(bytes);
     if (typed || typed.error().code != Errc::corrupt) return typed;
     add_finding("typed", manifest, object.key, typed.error().what);

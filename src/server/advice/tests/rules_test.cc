@@ -122,6 +122,25 @@ TEST(Advice, AnErrorOfTheSinkCountsUntilTheNextWindow) {
   EXPECT_EQ(with_window("2030-01-03"), Rules());
 }
 
+TEST(Advice, MisfitsCountOnlyInAutomaticColumns) {
+  EXPECT_EQ(rules_of(advise_on_lake, R"({"queues":[{"columns":{"misfits":3,"automatic":true}}]})"),
+            Rules{lake_columns});
+  EXPECT_EQ(rules_of(advise_on_lake, R"({"queues":[{"columns":{"misfits":3}}]})"), Rules());
+}
+
+TEST(Advice, AFillThatWaitsHasTheQueryAndTheCommand) {
+  const auto lake = wire::from_json<LakeFacts>(
+      R"({"queues":[{"name":"orders","maintenance":{},"columns":{"waitingFillBytes":20000000000,)"
+      R"("repairs":[{"column":"total","successor":"total__double"}]}}]})",
+      "it");
+  AdviceList list;
+  advise_on_lake(lake.value(), list);
+
+  EXPECT_TRUE(
+      list.advice.at(0).remedy.starts_with("Until it is repaired, query coalesce(total__double, total)."));
+  EXPECT_EQ(list.advice.at(0).command, "queenctl lake compact orders");
+}
+
 TEST(Advice, ALossIsReportedEvenWithoutTheBucket) {
   EXPECT_EQ(rules_of(advise_on_lake,
                      R"({"bucket":{"reachable":false},"queues":[{"healthy":false,"lossUnknown":true}]})"),

@@ -130,7 +130,8 @@ std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
         "with this key in other partitions of a numbered topic or of an earlier queue of this name, or in "
         "messages that an earlier restored broker made from erased data.");
   if (lake != LakeState::none)
-    out.emplace_back("Old object versions and replicas, if the bucket keeps them.");
+    out.insert(out.end(), {"Old object versions and replicas, if the bucket keeps them.",
+                           "The names of the payloads' fields, if they have become automatic columns."});
   out.emplace_back("Backups, lakes that no sink writes any more, and the disks of former members.");
   for (const Remainder& remainder : kRemainders)
     if (out.back() != remainder.sentence) out.push_back(remainder.sentence);

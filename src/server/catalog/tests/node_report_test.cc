@@ -18,7 +18,8 @@ TEST(NodeReport, HasTheFieldsThatOlderNodesRead) {
   EXPECT_EQ(wire::to_json(NodeReport{true, "", 9, {{"q", "held"}}}),
             R"({"reachable":true,"error":"","checkedAtUs":9,"queues":[{"name":"q","state":"held",)"
             R"("owned":false,"healthy":null,"lagUs":null,"recordsLost":0,"lossUnknown":false,"error":"",)"
-            R"("errorAtUs":0,"misfits":0,"tableError":"","contents":null,"maintenance":null}]})");
+            R"("errorAtUs":0,"misfits":0,"tableError":"","contents":null,"maintenance":null,)"
+            R"("columns":null}]})");
 }
 
 TEST(NodeReport, SurvivesEncoding) {

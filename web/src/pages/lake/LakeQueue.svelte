@@ -1,6 +1,7 @@
 <script lang="ts">
-  import { acknowledgeLoss, type Lake, type LakeQueue } from '../../api/lake';
+  import { acknowledgeLoss, getColumns, type Lake, type LakeQueue } from '../../api/lake';
   import { bytes, count, duration, plural, time, UNKNOWN } from '../../lib/format';
+  import { poll, SLOW_MS } from '../../lib/poll.svelte';
   import { session } from '../../lib/session.svelte';
   import Action from '../../ui/Action.svelte';
   import Alert from '../../ui/Alert.svelte';
@@ -21,6 +22,9 @@
 
   const status = $derived(statusOf(queue));
   const hasLoss = $derived(queue.recordsLost > 0 || queue.lossUnknown);
+  const isParquet = $derived(lake.format === 'parquet');
+  const typed = poll(async (signal) => (isParquet ? getColumns(signal, name) : undefined), SLOW_MS);
+  const needsToken = $derived(session.access?.credential !== 'not_needed');
   let byKey = $state(true);
 
   async function acknowledge() {
@@ -94,8 +98,8 @@
       ...(queue.lastError && { 'Last error': `${time(queue.lastError.at)}: ${queue.lastError.message}` }),
     }}
   />
-  <Code label="DuckDB" text={duckdbQuery(lake, queue, session.access?.credential !== 'not_needed')} />
-  {#if lake.format === 'parquet'}
+  <Code label="DuckDB" text={duckdbQuery(lake, queue, typed.data?.schema ?? [], needsToken)} />
+  {#if isParquet}
     <Code label="The latest state" text={latestStateQuery(lake, queue, byKey)}>
       {#snippet actions()}
         {#if queue.messageColumns}
@@ -113,6 +117,6 @@
   {/if}
 </Card>
 <Maintenance {queue} />
-{#if lake.format === 'parquet'}<Columns queue={name} />{/if}
+{#if isParquet}<Columns queue={name} {typed} />{/if}
 <Erasures queue={name} />
 <Windows queue={name} />

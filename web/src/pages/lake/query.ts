@@ -1,4 +1,8 @@
-import type { Lake, LakeQueue } from '../../api/lake';
+import type { Lake, LakeQueue, SchemaField } from '../../api/lake';
+import { splitName } from './schema';
+
+const QUERY_COLUMNS_MAX = 8;
+const NUMBER_TYPE = /^(int|long|float|double|decimal)/;
 
 const literal = (text: string) => `'${text.replaceAll("'", "''")}'`;
 const identifier = (text: string) => `"${text.replaceAll('"', '""')}"`;
@@ -18,10 +22,47 @@ function source({ catalog, format }: Lake, queue: LakeQueue): string {
   return `${read}(${literal(`${queue.location}/**/${pattern}`)}, union_by_name = true)`;
 }
 
+/**
+ * Returns the first automatic columns, with the fields of each struct in its place. A declared column is left
+ * out, because it is listed before the table has it.
+ */
+function queriedFields(schema: SchemaField[]): SchemaField[] {
+  const structs = new Set(['']); // those whose fields are queried, beginning with the row
+  const fields = [];
+  for (const field of schema) {
+    if (!field.automatic || field.replaces || !structs.has(splitName(field.name).parent)) continue;
+    if (field.type === 'struct') structs.add(field.name);
+    else fields.push(field);
+  }
+  return fields.slice(0, QUERY_COLUMNS_MAX);
+}
+
+/** A number that did not fit its column is in the successor, which older rows may still lack. */
+function selected(field: SchemaField, schema: SchemaField[]): string {
+  const path = ({ name }: SchemaField) => name.split('.').map(identifier).join('.');
+  const successor = schema.find(
+    ({ replaces, source, type }) =>
+      replaces === field.name && source !== 'declaration' && NUMBER_TYPE.test(type),
+  );
+
+  const value = successor ? `coalesce(${path(successor)}, ${path(field)})` : path(field);
+  return successor || field.depth > 0 ? `${value} AS ${identifier(field.name)}` : value;
+}
+
 /** Returns DuckDB statements that read a queue from the lake. Credentials are left for the user to fill in. */
-export function duckdbQuery(lake: Lake, queue: LakeQueue, needsToken: boolean): string {
-  const select = `SELECT * FROM ${source(lake, queue)} LIMIT 100;`;
-  if (!lake.catalog) return `${secret(lake)}\n${select}`;
+export function duckdbQuery(
+  lake: Lake,
+  queue: LakeQueue,
+  schema: SchemaField[],
+  needsToken: boolean,
+): string {
+  const from = `FROM ${source(lake, queue)} LIMIT 100;`;
+  if (!lake.catalog) return `${secret(lake)}\nSELECT * ${from}`;
+
+  const columns = queriedFields(schema).map((field) => selected(field, schema));
+  const select = columns.length
+    ? `SELECT "partition", ts,\n  ${columns.join(',\n  ')}\n${from}`
+    : `SELECT * ${from}`;
   const endpoint = literal(new URL(`.${lake.catalog.path}`, location.href).href);
   const authorization = needsToken ? "TOKEN '<token>'" : "AUTHORIZATION_TYPE 'none'";
   return [

@@ -205,6 +205,8 @@ class FakeBroker final : public BrokerPort {
       return out;
     }
     KvRow made{.value = op.value, .version = ++version_, .expires_at = std::nullopt};
+    if (op.kind == machine::KvKind::incr)
+      made.value = std::to_string((row ? std::stoll(row->value) : 0) + std::stoll(op.delta));
     if (op.ttl_seconds) made.expires_at = executor_.clock().wall_us() + *op.ttl_seconds * 1'000'000;
     made.updated_at = executor_.clock().wall_us() - log_time_lag_us;
     rows[op.key] = made;

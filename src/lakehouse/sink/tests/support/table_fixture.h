@@ -23,7 +23,12 @@ inline NodeSettings crashing_at(CrashPoint point) {
 
 struct TableEnv : TestEnv {
   Committed pointer() const {
-    return parse_committed(broker.live(committed_key("default", kQueue))->value).value();
+    Committed stored = parse_committed(broker.live(committed_key("default", kQueue))->value).value();
+    if (stored.columns.is_tree()) {
+      const auto tree = broker.live(tree_key("default", kQueue, stored.columns.revision));
+      EXPECT_TRUE(stored.load_tree(tree.value().value));
+    }
+    return stored;
   }
   Manifest manifest(std::uint64_t k) const {
     return parse_manifest(store.object(manifest_key(path(), k)).value()).value();
