@@ -42,13 +42,14 @@ add_library(sim_mixed OBJECT
   mixed/actors/services.cc
   mixed/actors/steps.cc
   mixed/auditor.cc
+  mixed/columns.cc
   mixed/compaction.cc
   mixed/limits.cc
   mixed/model.cc
   mixed/plan.cc
   mixed/state.cc
   mixed/workload.cc)
-target_link_libraries(sim_mixed PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
+target_link_libraries(sim_mixed PRIVATE cell_oracle crash_support sim_checkers sim_scheduler queen_cli queen_kafka)
 # Actors name only the fields of a command that they use.
 target_compile_options(sim_mixed PRIVATE -Wno-missing-field-initializers)
 
@@ -71,6 +72,7 @@ add_executable(sim
   models/message_model.cc
   models/position_model.cc
   models/recreate_model.cc
+  models/shapes.cc
   models/timer_model.cc
   runtime/backup.cc
   runtime/bounds.cc
@@ -102,7 +104,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_scheduler queen_cli queen_kafka CLI11::CLI11)
+target_link_libraries(sim PRIVATE cell_oracle crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_scheduler queen_cli queen_kafka CLI11::CLI11)
 if(QUEEN_COVERAGE)
   set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS QUEEN_COVERAGE)
 endif()

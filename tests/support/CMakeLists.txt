@@ -12,6 +12,11 @@ set_source_files_properties(${CMAKE_CURRENT_BINARY_DIR}/source_dir.cc PROPERTIES
 target_include_directories(test_support PUBLIC ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(test_support PUBLIC queen_disk queen_s3 queen_store)
 
+# Checks typed columns against their payloads, for the simulator and the fuzzers.
+add_library(cell_oracle STATIC cell_oracle.cc parquet_rows.cc)
+target_include_directories(cell_oracle PUBLIC ${PROJECT_SOURCE_DIR}/tests)
+target_link_libraries(cell_oracle PUBLIC queen_lake PRIVATE Parquet::parquet_shared)
+
 # For programs that create and destroy thousands of nodes, where glibc's allocator would take a fifth of the time.
 if(QUEEN_SANITIZE)
   add_library(fast_allocator INTERFACE)  # the sanitizers need their own allocator

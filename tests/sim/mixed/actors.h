@@ -6,6 +6,7 @@
 
 #include "broker/backup/manifest.h"
 #include "sim/mixed/model.h"
+#include "sink/format/columns_row.h"
 
 namespace queen::sim {
 
@@ -24,6 +25,7 @@ struct Stage {
   Tasks tasks{harness.clients.lane};
   std::vector<std::unique_ptr<Client>> clients = {};
   std::map<std::string, sink::TablePolicy> policies = {};  // by queue
+  std::map<std::string, sink::ColumnsRow> columns = {};    // by queue
   std::shared_ptr<MixedBackup> backup = {};                // the last one that was completed
   // Clients that repeated an InitProducerId. As in Kafka, the earlier one fences them if it runs later.
   std::set<std::uint32_t> unanswered_inits = {};

@@ -195,10 +195,9 @@ const TableObject& Auditor::decoded(const std::string& key) {
   return at->second;
 }
 
-void Auditor::collect(const std::string& key, std::vector<const lake::ReadRecord*>& rows) {
-  const TableObject& object = decoded(key);
-  for (const lake::ReadRecord& record : object.records) rows.push_back(&record);
-  for (const std::string& child : object.children) collect(child, rows);
+void Auditor::collect_files(const std::string& key, std::vector<std::string>& files) {
+  if (key.ends_with(".parquet")) files.push_back(key);
+  for (const std::string& child : decoded(key).children) collect_files(child, files);
 }
 
 void Auditor::check_table(const std::string& queue) {
@@ -209,11 +208,16 @@ void Auditor::check_table(const std::string& queue) {
   if (metadata == harness_.bucket.objects().end())
     return harness_.trace.violate("a commit refers to objects that exist", "{}", pointer.table);
   const iceberg::TableMetadata table = iceberg::parse_table_metadata(*metadata->second).value();
+  std::vector<std::string> files;
+  collect_files(iceberg::key_of(table.snapshots.back().manifest_list, bucket_).value(), files);
+
   std::vector<const lake::ReadRecord*> rows;
-  collect(iceberg::key_of(table.snapshots.back().manifest_list, bucket_).value(), rows);
+  for (const std::string& key : files)
+    for (const lake::ReadRecord& record : decoded(key).records) rows.push_back(&record);
   harness_.trace.note("model", "window {} of {} has {} rows from {} to {}", pointer.k, queue, rows.size(),
                       pointer.expired_before, pointer.t_end);
   model_.check_table(queue, rows);
+  if (!harness_.trace.failed()) columns_.check_table(queue, table, files);
 }
 
 std::string Auditor::file_with_erased(const PartitionName& where, const store::ErasureRow& receipt) {

@@ -2,6 +2,7 @@
 // logs, the store, the files and the bucket.
 #pragma once
 
+#include "sim/mixed/columns.h"
 #include "sim/mixed/limits.h"
 #include "sim/workloads/table_objects.h"
 
@@ -21,6 +22,8 @@ class Auditor {
   // Shows the model the rows of the queue's table. It has seen every commit, but not what a restored node
   // finds.
   void check_table(const std::string& queue);
+  // Returns what maintenance has yet to do for the columns of the queue's table; empty if nothing.
+  std::string pending_repair(const std::string& queue) const { return columns_.pending_repair(queue); }
   // Checks every node, after the drain.
   void check();
 
@@ -33,13 +36,14 @@ class Auditor {
   void check_receipt(SimNode& node, const PartitionName& where, const store::ErasureRow& receipt);
   std::string file_with_erased(const PartitionName& where, const store::ErasureRow& receipt);
   const TableObject& decoded(const std::string& key);
-  void collect(const std::string& key, std::vector<const lake::ReadRecord*>& rows);
+  void collect_files(const std::string& key, std::vector<std::string>& files);
 
   Harness& harness_;
   MixedModel& model_;
   const MixedPlan& plan_;
   const std::string bucket_;
   LimitChecker limits_{harness_, model_};
+  ColumnChecker columns_{harness_, model_};
   std::map<std::string, TableObject> decoded_;  // by key; a key has one content
 };
 

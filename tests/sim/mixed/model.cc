@@ -4,12 +4,14 @@
 
 #include "base/strings.h"
 #include "qlog/format/record.h"
+#include "sim/models/shapes.h"
 #include "sim/runtime/registry.h"
 
 namespace queen::sim {
 namespace {
 
-// An id is this prefix, the number of its record, perhaps kAvroMark, `*` and the padding of its payload.
+// An id is this prefix, the number of its record, perhaps kAvroMark or a shape, `*` and the padding of its
+// payload.
 constexpr std::string_view kIdPrefix = "msg-";
 constexpr std::size_t kIdDigits = 4;
 constexpr std::int64_t kErasureRequestUsMax = 2 * kSecondUs;  // twice its timeout
@@ -34,6 +36,7 @@ bool lacks_history(const std::vector<RetentionRules>& rules) {
 MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
     : harness_(&harness), state_(empty_state(plan)) {
   avro_ = plan.avro;
+  shape_ = plan.shape;
   has_limits_ = plan.has(Theme::limits);
   for (const MixedPlan::Queue& queue : plan.queues)
     for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
@@ -46,6 +49,7 @@ MixedModel MixedModel::restored(const MixedModel& began, const MixedModel& ended
   out.state_.index = 0;
   out.booted_us_ = kEpochUs + harness_->scheduler.now_us();
   out.accepted_losses_ = ended.accepted_losses_;
+  out.field_meanings = field_meanings;
   for (auto& [where, partition] : out.partitions_) partition.before_restore = ended.messages(where);
 
   // Nodes that ran since have used further ids.
@@ -68,10 +72,16 @@ MixedModel MixedModel::restored(const MixedModel& began, const MixedModel& ended
 std::string MixedModel::sending(const PartitionName& where, Record::Kind kind, std::size_t padding) {
   const bool is_json = kind == Record::Kind::trace || kind == Record::Kind::state;
   const bool avro = avro_ && !is_json && records_.size() % 4 != 0;
-  const std::string id =
-      fmt::format("{}{:0{}}{}*{}", kIdPrefix, records_.size(), kIdDigits, avro ? kAvroMark : "", padding);
+  std::string mark(avro ? kAvroMark : "");
+  if (!avro && !is_json && !shape_.empty()) mark = fmt::format("{}{}", kShapeMark, shape_);
+
+  const std::string id = fmt::format("{}{:0{}}{}*{}", kIdPrefix, records_.size(), kIdDigits, mark, padding);
   records_.push_back({id, where, kind, log_time_us()});
   return id;
+}
+
+void MixedModel::change_shape(Rng& rng) {
+  sim::change_shape(rng, shape_);
 }
 
 // An erasure that is repeated after a restore takes the copy if it takes the original.

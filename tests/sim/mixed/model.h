@@ -71,7 +71,9 @@ class MixedModel {
 
   // Returns the id of a new record whose payload has `padding` more bytes than the least.
   std::string sending(const PartitionName& where, Record::Kind kind, std::size_t padding);
-  // The same for the copy that replays the dead letter of this offset.
+  // Changes some fields of the JSON values that are sent from now on, if the plan has a shape.
+  void change_shape(Rng& rng);
+  // Like sending(), for the copy that replays the dead letter of this offset.
   std::string copying(const PartitionName& where, std::int64_t offset);
   // The record is a Kafka record for the partition with this number.
   void produced(const std::string& id, std::int32_t partition, const std::string& key, bool tombstone);
@@ -141,6 +143,9 @@ class MixedModel {
                            const store::ErasureRow& erasure) const;
 
   std::set<Uuid> leases_by_label;  // of the pops by namespace that have yet to claim
+  // By queue and field id: what the first column with that id held. The lake outlives a restore, and so do
+  // these.
+  std::map<std::string, std::map<int, std::string>> field_meanings;
 
  private:
   struct Erasure {
@@ -215,6 +220,7 @@ class MixedModel {
   Harness* harness_;
   NodeState state_;
   bool avro_ = false, has_limits_ = false;
+  std::string shape_;
   bool restored_ = false;
   std::int64_t booted_us_ = 0;  // wall time, of a restored node
   // In check_queue(): what the broker counts as dropped after its last attempt or as a dead letter beyond the

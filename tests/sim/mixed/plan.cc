@@ -3,6 +3,7 @@
 #include "sim/plan.h"
 
 #include "sim/mixed/actors.h"
+#include "sim/models/shapes.h"
 #include "sim/runtime/bounds.h"
 
 namespace queen::sim {
@@ -261,6 +262,23 @@ void add_themes(std::uint64_t seed, MixedPlan& plan) {
   if (Rng rng(seed, "mixed names"); rng.chance(20)) add_name_changes(rng, plan);
 }
 
+// Automatic columns are on from the start, or an operator turns them on for a table that has rows. The story
+// spreads its pushes over several windows, so that later shapes meet the columns of earlier ones.
+void add_columns(Rng& rng, MixedPlan& plan, sink::UnitSettings& sink) {
+  using enum sink::ColumnMode;
+  plan.shape = first_shape(rng);
+  sink.columns = rng.pick({automatic, automatic, new_tables, manual, manual});
+  add_theme(rng, plan, Theme::columns, rng.pick({0, 1, 3}));
+
+  ActorNames story{"push", "await-mirror", "push", "await-mirror", "push"};
+  if (rng.chance(50)) story.insert(story.begin() + 3, "interrupt-new-tree");
+  if (sink.columns == manual) story.insert(story.begin() + 2, "automate-columns");
+  const MixedPlan::Queue& queue =
+      *std::ranges::find(plan.queues, sink.queues.front(), &MixedPlan::Queue::name);
+  for (MixedPlan::Step& step : plan.scripts.emplace_back(script_of(story, plan)))
+    step.where = {queue.name, queue.partitions.front()};
+}
+
 bool fills_disks(const HistoryPlan& plan) {
   if (!plan.cluster) return std::ranges::count(plan.faults, Fault::Kind::disk_full, &Fault::kind) > 0;
   return std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
@@ -365,6 +383,8 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   for (const MixedPlan::Queue& queue : mixed.queues)
     if (rng.chance(45) || (mirrored.empty() && needs_lake)) mirrored.push_back(queue.name);
   if (mirrored.empty()) plan.lake.sink.reset();
+  if (Rng columns(seed, "mixed shapes"); plan.lake.sink && columns.chance(35))
+    add_columns(columns, mixed, *plan.lake.sink->environment);
 
   if (plan.cluster) draw_damaged_tails(seed, plan);
   Rng bounds(seed, "mixed bounds");

@@ -11,6 +11,7 @@ namespace queen::sim {
 // A family of actors that only some seeds use, because it keeps the others from reaching some situations.
 enum class Theme : std::uint8_t {
   core,       // in every seed
+  columns,    // payloads that change their shape, and tables with automatic columns
   limits,     // options that delay or refuse deliveries and pushes
   names,      // deleting partitions, groups and queues, and using their names again
   services,   // the less common commands
@@ -67,6 +68,7 @@ struct MixedPlan {
   bool disks_return = false;     // see the function of this name
   bool disks_rot = false;        // a backup may have damage that its node has not noticed
   bool avro = false;             // most values are Avro, and the sink decodes them
+  std::string shape;  // of the first JSON values (models/shapes.h); empty if they have no further fields
 
   bool has(Theme theme) const { return themes.contains(theme); }
   // Removes the theme and the steps of its actors.

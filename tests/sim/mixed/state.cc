@@ -1,5 +1,7 @@
 #include "sim/mixed/state.h"
 
+#include "base/invariant.h"
+#include "json/pointer.h"
 #include "machine/apply/apply.h"
 #include "machine/model/compaction.h"
 #include "machine/model/erasures.h"
@@ -64,6 +66,24 @@ PartitionState read_partition(const store::Store& rows, const PartitionName& whe
   return out;
 }
 
+// The row of a tree must exist as long as a pointer names it.
+sink::Committed parse_pointer(const store::Store& rows, const std::string& queue, std::string_view value) {
+  sink::Committed pointer = sink::parse_committed(value).value();
+  if (!pointer.columns.is_tree()) return pointer;
+
+  const std::string key = sink::tree_key(kMixedSink, queue, pointer.columns.revision);
+  const auto tree = machine::sink_row(rows, kDefaultTenant, key);
+  const Status loaded = pointer.load_tree(tree ? std::string_view(tree->value) : "");
+  INVARIANT(loaded.has_value(), "window {} of {}: {}", pointer.k, queue, loaded.error().what);
+  return pointer;
+}
+
+// Windows and maintenance have different intents, which share this member.
+std::int64_t tree_of_intent(std::string_view intent) {
+  const auto tree = value_at_pointer(intent, std::array{std::string("tree")});
+  return tree ? integer_of(*tree).value_or(0) : 0;
+}
+
 LakeState read_lake(const store::Store& rows, const std::string& queue, const LakeState& earlier) {
   const auto row_at = [&](const std::string& key) { return machine::sink_row(rows, kDefaultTenant, key); };
   LakeState out;
@@ -74,7 +94,12 @@ LakeState read_lake(const store::Store& rows, const std::string& queue, const La
   if (const auto pointer = machine::commit_pointer(rows, kDefaultTenant, queue, kMixedSink)) {
     out.pointer_version = pointer->version;
     out.pointer = pointer->version == earlier.pointer_version ? earlier.pointer
-                                                              : sink::parse_committed(pointer->value).value();
+                                                              : parse_pointer(rows, queue, pointer->value);
+  }
+  if (const auto intent = row_at(sink::intent_key(kMixedSink, queue))) {
+    out.intent_version = intent->version;
+    out.intent_tree =
+        intent->version == earlier.intent_version ? earlier.intent_tree : tree_of_intent(intent->value);
   }
 
   for (const sink::Loss kind : {sink::Loss::removed, sink::Loss::skipped})

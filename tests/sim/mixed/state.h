@@ -74,6 +74,8 @@ struct LakeState {
   bool mirrored = false;  // a sink has registered for it, and takes part in erasures
   std::uint64_t pointer_version = 0;
   sink::Committed pointer;
+  std::uint64_t intent_version = 0;
+  std::int64_t intent_tree = 0;    // the revision that the last intent names; 0 if its columns are no tree
   std::uint64_t records_lost = 0;  // or skipped
   bool has_unknown_loss = false;
   bool continuation_asked = false;

@@ -254,6 +254,8 @@ class MixedRun {
       while (const std::int64_t missing = stage_.model.unreported_losses(queue))
         co_await wait_for("every record is in the table or counted as lost",
                           fmt::format("{} of {}", missing, queue));
+      for (std::string repair; !(repair = auditor_.pending_repair(queue)).empty();)
+        co_await wait_for("maintenance repairs the columns", repair);
     }
     for (std::string status; !(status = status_of_sick_sink()).empty();)
       co_await wait_for("what has recovered reports itself healthy", status);

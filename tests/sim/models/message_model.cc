@@ -6,6 +6,7 @@
 #include "base/message_content.h"
 #include "base/strings.h"
 #include "broker/health.h"
+#include "sim/models/shapes.h"
 #include "sim/runtime/registry.h"
 
 namespace queen::sim {
@@ -22,8 +23,9 @@ std::string payload_of(std::string_view transaction_id) {
   const std::size_t pad = sized ? *chosen : draw % 16 == 0 ? draw / 16 % 3000 : draw / 16 % 60;
   if (transaction_id.find(kAvroMark) != std::string_view::npos)
     return avro_payload(transaction_id, std::string(pad, 'p'));
-  std::string json = fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"}})", transaction_id, draw % 1000,
-                                 std::string(pad, static_cast<char>('a' + draw % 26)));
+  std::string json =
+      fmt::format(R"({{"id":"{}","n": {}.50,"pad":"{}"{}}})", transaction_id, draw % 1000,
+                  std::string(pad, static_cast<char>('a' + draw % 26)), shaped_fields(transaction_id));
   if (sized || draw >> 61 != 0) return json;
   const auto has = [draw](int part) { return (draw >> (56 + part) & 1) != 0; };
   Bytes bytes, headers;

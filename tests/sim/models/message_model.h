@@ -22,7 +22,7 @@ struct PartitionName {
 
 // Derives a payload from the transaction id, so that any reader can verify it. About one in eight is
 // extended. An id that ends with `*` and a number gets plain JSON with that many bytes of padding.
-// See also kAvroMark.
+// See also kAvroMark and kShapeMark.
 std::string payload_of(std::string_view transaction_id);
 
 // A record read from the node.

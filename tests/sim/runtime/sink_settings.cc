@@ -48,6 +48,10 @@ std::string_view setting_text(s3::Sse sse) {
   return sse == s3::Sse::aes256 ? "AES256" : sse == s3::Sse::aws_kms ? "aws:kms" : "";
 }
 
+std::string_view setting_text(sink::ColumnMode mode) {
+  return mode == sink::ColumnMode::automatic ? "auto" : mode == sink::ColumnMode::new_tables ? "new" : "";
+}
+
 Variables variables_of(const sink::SinkSettings& wanted) {
   Variables out;
   const auto& node = wanted.node;
@@ -74,6 +78,7 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out[parquet ? "QUEEN_S3_PARQUET_CODEC" : "QUEEN_S3_COMPRESSION"] = lake::name_of(unit.kind.codec);
   out["QUEEN_S3_LAYOUT"] = unit.layout == sink::Layout::merged ? "merged" : "per-partition";
   out["QUEEN_S3_TABLE"] = name_of(unit.table);
+  out["QUEEN_S3_COLUMNS"] = setting_text(unit.columns);
   out["QUEEN_S3_MAINTENANCE"] = unit.maintenance ? "true" : "";
   if (unit.maintenance) out["QUEEN_S3_SNAPSHOT_DAYS"] = std::to_string(unit.snapshot_days);
   out["QUEEN_S3_MAINTENANCE_INTERVAL_MS"] = std::to_string(node.maintenance_interval_us / kUsPerMs);
@@ -101,7 +106,7 @@ bool same(const sink::UnitSettings& one, const sink::UnitSettings& other) {
          one.sse_kms_key_id == other.sse_kms_key_id && one.kind.format == other.kind.format &&
          one.kind.codec == other.kind.codec && one.layout == other.layout && one.align == other.align &&
          one.table == other.table && one.start == other.start && one.max_window_us == other.max_window_us &&
-         one.sink == other.sink && one.registry.url == other.registry.url;
+         one.sink == other.sink && one.registry.url == other.registry.url && one.columns == other.columns;
 }
 
 bool same(const sink::NodeSettings& one, const sink::NodeSettings& other) {

@@ -1,5 +1,5 @@
-// Operators who move groups, pause them, handle dead letters, and remove messages, partitions, groups and
-// queues.
+// Operators who move groups, pause them, handle dead letters, remove messages, partitions, groups and
+// queues, and change tables.
 #include "sim/mixed/actors/steps.h"
 #include "sink/io/calls.h"
 
@@ -221,6 +221,43 @@ Task<void> change_table_policy(Turn turn) {
   return put_sink_row(turn, sink::table_policy_key(policy.queue), encode(policy));
 }
 
+// A row without overrides is a flat list, so a table that has no automatic columns does not become a tree.
+Task<void> store_columns(Turn turn) {
+  sink::ColumnsRow row = turn.stage.columns[turn.where.queue];
+  if (row.declared.overrides == lake::Overrides())
+    row.flat = lake::Columns(row.declared.columns.begin(), row.declared.columns.end());
+  return put_sink_row(turn, sink::columns_key(turn.where.queue), encode(row));
+}
+
+template <bool kAutomatic>
+Task<void> set_column_mode(Turn turn) {
+  turn.stage.columns[turn.where.queue].automatic = kAutomatic;
+  return store_columns(turn);
+}
+
+// It takes over the automatic column of its pointer, if there is one.
+Task<void> declare_column(Turn turn) {
+  turn.stage.columns[turn.where.queue].declared.columns = {{.name = "reference", .pointer = "/id"}};
+  return store_columns(turn);
+}
+
+// Drops an automatic column, or restores the one that was dropped.
+Task<void> drop_column(Turn turn) {
+  std::vector<std::string>& ignored = turn.stage.columns[turn.where.queue].declared.overrides.ignored;
+  if (ignored.empty())
+    ignored = {turn.rng().pick({"/n", "/price", "/address/city", "/items/*/quantity"})};
+  else
+    ignored.clear();
+  return store_columns(turn);
+}
+
+Task<void> make_column_text(Turn turn) {
+  const lake::Column type{.pointer = turn.rng().pick({"/n", "/rate", "/sizes/*", "/address/geo/lat"}),
+                          .type = turn.rng().pick({lake::ColumnType::string, lake::ColumnType::json})};
+  turn.stage.columns[turn.where.queue].declared.overrides.types = {type};
+  return store_columns(turn);
+}
+
 constexpr Actor kOperators[] = {
     {"seek", 2, seek},
     {"unblock", 2, unblock},
@@ -230,6 +267,11 @@ constexpr Actor kOperators[] = {
     {"erase", 1, erase},
     {"expire-table", 1, change_table_policy<true>},
     {"compact-table", 1, change_table_policy<false>},
+    {"automate-columns", 2, set_column_mode<true>, Theme::columns},
+    {"stop-automating", 1, set_column_mode<false>, Theme::columns},
+    {"declare-column", 1, declare_column, Theme::columns},
+    {"drop-column", 2, drop_column, Theme::columns},
+    {"make-column-text", 2, make_column_text, Theme::columns},
     {"operate", 2, operate, Theme::limits},
     {"pause", 2, pause, Theme::limits},
     {"resume", 1, resume, Theme::limits},

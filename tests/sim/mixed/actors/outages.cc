@@ -81,6 +81,18 @@ Task<void> stop_sink(Turn turn) {
   co_return;
 }
 
+// A change of the columns takes a few milliseconds from its intent to its commit, so few faults meet one.
+Task<void> interrupt_new_tree(Turn turn) {
+  const auto is_changing = [&turn] {
+    return turn.queue().intent_tree > turn.queue().pointer.columns.revision;
+  };
+  for (int polls = 0; polls < 1'500 && !is_changing(); ++polls) co_await turn.client.sleep(kMsUs);
+  if (!is_changing()) co_return;
+
+  turn.stage.harness.mixed_counts.add(MixedEvent::new_tree_interrupted);
+  co_await stop_sink(turn);
+}
+
 bool sinks_say_healthy(const Stage& stage) {
   for (SimNode* node : stage.harness.clients.nodes())
     for (std::size_t sink = 0; sink < node->sinks(); ++sink)
@@ -217,6 +229,7 @@ Task<void> await_expiry(Turn turn) {
 constexpr Actor kOutages[] = {
     {"stop-sink", 1, stop_sink},
     {"back-up", 1, back_up},
+    {"interrupt-new-tree", 1, interrupt_new_tree, Theme::columns},
     {"fill-disk", 1, run_short<Resource::disk>, Theme::shortages},
     {"fill-memory", 1, run_short<Resource::memory>, Theme::shortages},
     {"cut-sinks-off", 0, begin_cut, Theme::shortages},

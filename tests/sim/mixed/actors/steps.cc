@@ -24,6 +24,7 @@ Ids new_records(const Turn& turn, RecordKind kind, std::int64_t count) {
     const std::size_t padding_max = turn.rng().chance(large_pct) ? turn.rng().pick({2'000U, 40'000U}) : 20;
     ids.push_back(turn.model().sending(turn.where, kind, turn.rng().below(padding_max)));
   }
+  turn.model().change_shape(turn.rng());
   return ids;
 }
 
