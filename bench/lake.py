@@ -7,7 +7,8 @@ ends when its commit is seen, which is polled every 0.1 s.
 
 --only takes cases, and these groups:
   connect   Kafka 4.1 with Iceberg's Connect sink, and Queen. These cases also run two queries in DuckDB, which must
-            have the same results as on the orders.
+            have the same results as on the orders. The case automatic, in which Queen makes a column for each field
+            as Connect does, has limits against connect-1 or connect-2, whichever took less CPU time.
   baseline  The CPU time of the sink's threads, in turns with --baseline. The limits assume release 0.2, whose discovery
             runs partly on other threads and is left out.
 
@@ -38,6 +39,7 @@ CASES = {
     "connect-backlog": Case("backlog", connect=True, keyed=False, backlog=True),
     "connect-minio": Case("MinIO", connect=True, keyed=False, minio=True),
     "numbered": Case(keyed=False),
+    "automatic": Case("automatic columns", keyed=False, automatic=True),
     "keyed": Case(),
     "million": Case(customers_factor=10),
     "backlog": Case("backlog", backlog=True),
@@ -150,9 +152,22 @@ def run_case(options: argparse.Namespace, work: pathlib.Path, name: str, case: C
             of_table = {"row_bytes": round(contents.size() / count, 1)}
             if not case.paired:
                 of_table |= contents.query_cpu_ms(orders)
+            if case.automatic:
+                contents.check_columns(orders)
             runs[system] = [result | lake_table.lags(sent, commit_times) | of_table for result, sent in rounds[system]]
 
     return {"variation": case.variation, "partitions": partitions, "tasks": case.tasks, "records": records, **runs}
+
+
+def check_same_size(options: argparse.Namespace, cases: dict) -> None:
+    """Exits if Connect's table has another number of rows than this run's, since queries of both are compared."""
+    better = lake_report.better_connect(cases)
+    if not better:
+        return
+
+    rounds, records = len(cases[better]["connect"]), cases[better]["records"]
+    if (rounds, records) != (options.rounds, options.records):
+        raise SystemExit(f"{better} was run with --rounds {rounds} --records {records}; use those, or run it again")
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
@@ -164,6 +179,9 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
         if case.connect and not case.tasks:
             better = lake_report.better_connect(cases)
             case = dataclasses.replace(case, tasks=cases[better]["tasks"] if better else 2)
+
+        if case.automatic:
+            check_same_size(options, cases)
 
         cases[name] = run_case(options, work, name, case)
         print(f"{name} took {time.monotonic() - started:.0f} s", flush=True)

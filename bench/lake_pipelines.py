@@ -54,6 +54,7 @@ class Case:
     backlog: bool = False  # the sink runs only after the producer is done
     minio: bool = False
     typed: bool = False  # Queen writes TYPED_COLUMNS beside the payload
+    automatic: bool = False  # Queen makes a column for each field
     others: int = 0  # for each order, the records of another queue in the same log, which is not mirrored
 
 
@@ -63,12 +64,20 @@ def create_topics(address: str, *topics: NewTopic) -> None:
         created.result(120)
 
 
+def fields_of(case: Case) -> dict[str, str]:
+    """How to read the fields of an order from Queen's table."""
+    if case.automatic:
+        return lake_table.NESTED_FIELDS
+    return lake_table.TYPED_FIELDS if case.typed else lake_table.PAYLOAD_FIELDS
+
+
 class Queen:
-    """One node with the defaults of `--lake DIRECTORY`, also on MinIO. Maintenance is off, as Connect has none."""
+    """One node with the defaults of `--lake DIRECTORY`, also on MinIO. Maintenance is off, as Connect has none, and
+    columns are automatic only if the case says so."""
 
     def __init__(self, stack: contextlib.ExitStack, work: pathlib.Path, case: Case, binary: pathlib.Path):
         self.work, self.binary = work, binary
-        self.fields = lake_table.TYPED_FIELDS if case.typed else lake_table.PAYLOAD_FIELDS
+        self.fields = fields_of(case)
         store = stack.enter_context(contextlib.closing(sink_support.Store("minio"))) if case.minio else None
 
         kafka_port = servers.free_port()
@@ -84,6 +93,7 @@ class Queen:
             "QUEEN_LAKE_DIR": lake,
             "QUEEN_S3_QUEUES": QUEUE,
             "QUEEN_S3_MAINTENANCE": "false",
+            "QUEEN_S3_COLUMNS": "auto" if case.automatic else "manual",  # release 0.2 warns of it, and ignores it
             "QUEEN_S3_MAX_WINDOW_MS": str(1000 * WINDOW_SECONDS),
             "QUEEN_S3_DISCOVERY_INTERVAL_MS": "250",
             "QUEEN_S3_SAFE_GUARD_MS": "0",

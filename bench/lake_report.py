@@ -11,6 +11,12 @@ from report import Goal
 KEYED_CASES, KEYED_LIMIT, KEYED_GOAL = ("paired-keyed", "paired-paced", "paired-backlog"), 0.45, 0.33
 # In these, the sink may take as much CPU time as in the baseline's worst round.
 UNCHANGED_CASES = ("paired-numbered", "paired-shared")
+# With automatic columns, as shares of what Kafka with Connect takes: the limit and the goal.
+AUTOMATIC_SHARES = {
+    "cpu_us": ("server CPU µs/record against Kafka with Connect", 0.75, 0.5),
+    "by_city_ms": ("sum by city, CPU ms against Connect's table", 1.5, 1.0),
+    "by_sku_ms": ("sum by item, CPU ms against Connect's table", 1.5, 1.0),
+}
 SUMMARY_COLUMNS = {
     "cpu_us": "Server CPU, µs/record",
     "peak_mib": "Peak MiB",
@@ -60,13 +66,31 @@ def against_baseline(case: dict, limit: float) -> Goal:
     return Goal.paired(name, case["queen"], case["baseline"], "sink_cpu_us", "<=", limit)
 
 
-def requirements(results: dict) -> list[Goal]:
-    """The limits on which --check fails."""
+def against_connect(cases: dict, required: bool) -> list[Goal]:
+    """The limits or the goals of automatic columns."""
+    both = present(cases, ("automatic", better_connect(cases)))
+    if len(both) < 2:
+        return []
+
+    ours, theirs = both
+    found = []
+    for field, (what, limit, goal) in AUTOMATIC_SHARES.items():
+        share = limit if required else goal
+        found.append(Goal.ratio(f"{label(ours)}: {what}", median(ours, field), median(theirs, field), "<=", share))
+    return found
+
+
+def baseline_requirements(results: dict) -> list[Goal]:
     required = [against_baseline(case, KEYED_LIMIT) for case in present(results["cases"], KEYED_CASES)]
     for case in present(results["cases"], UNCHANGED_CASES):
         spread = report.cpu_limit(results, [one["sink_cpu_us"] for one in case["baseline"]], None)
         required.append(against_baseline(case, spread))
     return required
+
+
+def requirements(results: dict) -> list[Goal]:
+    """The limits on which --check fails."""
+    return baseline_requirements(results) + against_connect(results["cases"], required=True)
 
 
 def goals(results: dict) -> list[Goal]:
@@ -85,7 +109,7 @@ def goals(results: dict) -> list[Goal]:
     for case in present(cases, ("keyed", "http")):
         windows = median(case, "lag_max_s") / WINDOW_SECONDS
         found.append(Goal(f"{label(case)}: longest lag at the full rate, windows", windows, "<=", 3))
-    return found
+    return found + against_connect(cases, required=False)
 
 
 def case_table(cases: list[dict], columns: dict[str, str]) -> str:
@@ -105,11 +129,13 @@ def tables(results: dict) -> dict[str, str]:
         texts["lake"] = case_table(first, SUMMARY_COLUMNS)
     if others := [case for case in unpaired if case not in first]:
         texts["lake-variations"] = case_table(others, SUMMARY_COLUMNS)
-    if queried := present(cases, (better_connect(cases), "numbered", "keyed", "typed")):
+    if queried := present(cases, (better_connect(cases), "automatic", "numbered", "keyed", "typed")):
         texts["lake-queries"] = case_table(queried, TABLE_COLUMNS)
 
-    if required := requirements(results):
+    if required := baseline_requirements(results):
         texts["lake-requirements"] = report.goal_table(required)
+    if required := against_connect(cases, required=True):
+        texts["lake-columns"] = report.goal_table(required, "Connect")
     if wanted := goals(results):
         texts["lake-goals"] = report.goal_table(wanted, "Compared with")
     return texts

@@ -27,8 +27,8 @@ QUERIES = {
         "SELECT item.sku, sum(item.quantity) FROM (SELECT unnest({items}) AS item FROM {table}) GROUP BY 1 ORDER BY 1"
     ),
 }
-# How to read the fields from a column for each, from the JSON payload, and from Queen's typed columns, which have no
-# lists.
+# How to read the fields from a column for each, from the JSON payload, and from the scalar columns of the case
+# typed.
 NESTED_FIELDS = {"order_id": "order_id", "city": "address.city", "total": "total", "items": "items"}
 PAYLOAD_FIELDS = {
     "order_id": "(payload->>'order_id')::BIGINT",
@@ -37,6 +37,18 @@ PAYLOAD_FIELDS = {
     "items": """from_json(payload->'items', '[{"sku": "VARCHAR", "quantity": "BIGINT"}]')""",
 }
 TYPED_FIELDS = PAYLOAD_FIELDS | {"order_id": "order_id", "city": "city", "total": "total"}
+# The automatic columns of the orders, with their types in DuckDB.
+ORDER_COLUMNS = {
+    "order_id": "BIGINT",
+    "customer": "VARCHAR",
+    "status": "VARCHAR",
+    "total": "DOUBLE",
+    "currency": "VARCHAR",
+    "created_ms": "BIGINT",
+    "gift": "BOOLEAN",
+    "address": "STRUCT(city VARCHAR, zip VARCHAR)",
+    "items": "STRUCT(sku VARCHAR, quantity BIGINT)[]",
+}
 
 
 class Table:
@@ -156,6 +168,23 @@ class Contents:
         (found,) = self.database.sql('SELECT count(DISTINCT "partition") FROM lake').fetchone()
         if found != expected:
             raise SystemExit(f"the table has rows of {found:,} partitions instead of {expected:,}")
+
+    def check_columns(self, orders: Orders) -> None:
+        """Only for automatic columns. Exits unless each row has every field of its order, with its type and value."""
+        lake = self.database.table("lake")
+        types = {name: str(kind) for name, kind in zip(lake.columns, lake.types)}
+        if wrong := {name: types.get(name) for name, kind in ORDER_COLUMNS.items() if types.get(name) != kind}:
+            raise SystemExit(f"these columns of the table are missing or have another type: {wrong}")
+
+        # Hashes of millions of rows take far less memory than the rows.
+        digest = f"order_id, hash({', '.join(ORDER_COLUMNS)})"
+        sent = f"SELECT {digest} FROM read_json(?, columns = {ORDER_COLUMNS}) LIMIT ?"
+        (differing,) = self.database.execute(
+            f"SELECT count(*) FROM (({sent}) EXCEPT SELECT {digest} FROM lake WHERE _misfits IS NULL)",
+            [str(orders.file), len(orders.payloads)],
+        ).fetchone()
+        if differing:
+            raise SystemExit(f"the columns of {differing:,} rows differ from their orders, or have misfits")
 
     def query_cpu_ms(self, orders: Orders) -> dict[str, float]:
         """Runs each query. Exits unless it has the same result as on the orders that were sent."""
