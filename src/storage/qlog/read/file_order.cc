@@ -107,13 +107,13 @@ class FileScan {
 
  private:
   void add(const Record& record) {
-    newest_us_ = std::max(newest_us_, record.created_at);
+    after_newest_us_ = std::max(after_newest_us_, record.created_at + 1);
     if (record.created_at >= request_.from.frontier) out_.records.push_back(record);
   }
 
   // Moves the frontier past the records so far, which must be whole entries.
   void end_entry() {
-    out_.next = rest_.progress(std::max(out_.next.frontier, newest_us_ + 1), position_);
+    out_.next = rest_.progress(std::max(out_.next.frontier, after_newest_us_), position_);
     out_.passed_bytes = position_ - rest_.position;
     whole_records_ = out_.records.size();
   }
@@ -168,7 +168,7 @@ class FileScan {
   std::optional<DamagedRecord>& damage_;
   FileOrderRead out_;
   std::uint64_t position_;
-  std::int64_t newest_us_ = INT64_MIN;
+  std::int64_t after_newest_us_ = INT64_MIN;  // entries without a message leave the frontier as it is
   std::size_t whole_records_ = 0;  // how many of the records so far belong to entries that have ended
   BytesView buffer_;
   std::uint64_t buffer_at_ = 0;
