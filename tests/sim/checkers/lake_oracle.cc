@@ -12,6 +12,7 @@
 
 #include "base/text.h"
 #include "sim/checkers/lake_text.h"
+#include "sink/format/checkpoint.h"
 #include "sink/format/manifest.h"
 #include "wire/content.h"
 
@@ -59,7 +60,10 @@ class Oracle {
     check_pointer();
     check_lost();
     check_records();
-    for (const sink::LakePath& path : paths_) check_orphans(path);
+    for (const sink::LakePath& path : paths_) {
+      check_checkpoints(path);
+      check_orphans(path);
+    }
     check_puts();
     return std::move(result_);
   }
@@ -289,6 +293,32 @@ class Oracle {
         report("missing", fmt::format("{} offset {} timestamp {}", name, offset, iso_micros(record.ts)));
       }
     }
+  }
+
+  // A new owner takes the offsets below a checkpoint's positions as mirrored, and would not report their
+  // loss.
+  void check_checkpoints(const sink::LakePath& path) {
+    for (const auto& [key, body] : input_.objects) {
+      if (!sink::parse_checkpoint_key(path, key)) continue;
+      const auto checkpoint = sink::decode_checkpoint(body);
+      if (!checkpoint) continue;  // the sink ignores a damaged one
+      for (const sink::CheckpointPosition& position : checkpoint->positions)
+        if (passes_later_record(position, checkpoint->t_end))
+          report("checkpoint", checkpoint->k,
+                 fmt::format("{} is at {}", position.partition, position.offset));
+    }
+  }
+
+  // The log does not say which incarnation has a position's id, so a recreated partition is not judged.
+  bool passes_later_record(const sink::CheckpointPosition& position, std::int64_t t_end) const {
+    if (position.offset == 0 ||
+        std::ranges::count(input_.log, position.partition, &PartitionIncarnation::partition) != 1)
+      return false;
+
+    const auto& records =
+        std::ranges::find(input_.log, position.partition, &PartitionIncarnation::partition)->records;
+    const auto last = std::ranges::find(records, position.offset - 1, &LakeRecord::offset);
+    return last != records.end() && last->state == RecordState::kept && last->ts_known && last->ts >= t_end;
   }
 
   void check_orphans(const sink::LakePath& path) {

@@ -71,7 +71,7 @@ struct LakeCheckResult {
 
 // Reasons: pointer, numbering, manifest, names, sums, tiling, key, object, bytes, format, line, order,
 // summary, foreign, payload, ts, duplicate, missing, lost_kept, lost_shipped, lost_twice, lost_unknown,
-// shipped_lost, orphan, rewritten.
+// shipped_lost, checkpoint, orphan, rewritten.
 LakeCheckResult check_lake(const LakeCheckInput& input);
 
 // Returns the window number in a data object's key, or nullopt for other keys.

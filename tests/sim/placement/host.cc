@@ -136,9 +136,9 @@ void SimHost::start_sink() {
   parts.duty = std::bind_front(&sink::ServedReplicas::duty, served);
   parts.broker = [this, served, &controls](const std::string& tenant) {
     auto port = served->port(tenant);
-    return port
-               ? make_faulty_broker_port(stage_.scheduler, controls, machine_.node().calls(), std::move(port))
-               : nullptr;
+    return port ? make_faulty_broker_port(stage_.scheduler, stage_.trace, controls, machine_.node().calls(),
+                                          std::move(port))
+                : nullptr;
   };
   parts.store = [this](const s3::ClientSettings&) {
     return make_bucket_client(stage_.scheduler, stage_.bucket, stage_.network_lane, machine_.node().alive());

@@ -1,5 +1,7 @@
 #include "sim/runtime/faulty_broker.h"
 
+#include <map>
+
 namespace queen::sim {
 namespace {
 
@@ -16,21 +18,39 @@ void observe_rows(const BrokerPortControls& controls, const std::vector<machine:
   }
 }
 
+// The first retained offset of each partition, as far as discovery has reported it.
+using LogStarts = std::map<Pid, std::uint64_t>;
+
+// The sink would survive a removed record, by starting again until its file is gone. The lake would not show
+// it.
+void check_retained(Trace& trace, const LogStarts& before_read, const sink::ReadResponse& response) {
+  for (const sink::Append& append : response.appends)
+    if (const auto start = before_read.find(append.pid);
+        start != before_read.end() && append.offset < start->second)
+      trace.violate("a read returns no removed record", "offset {} of pid {}, which begins at {}",
+                    append.offset, append.pid.value, start->second);
+}
+
 class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
  public:
-  FaultyBrokerPort(Scheduler& scheduler, BrokerPortControls& controls, Executor& lane,
+  FaultyBrokerPort(Scheduler& scheduler, Trace& trace, BrokerPortControls& controls, Executor& lane,
                    std::unique_ptr<BrokerPort> port)
-      : scheduler_(scheduler), controls_(controls), lane_(lane), port_(std::move(port)) {}
+      : scheduler_(scheduler), trace_(trace), controls_(controls), lane_(lane), port_(std::move(port)) {}
 
   void read(std::string queue, sink::ReadRequest request, CallDone<sink::ReadResponse> done) override {
-    send<sink::ReadResponse>(
-        std::move(done), [port = port_, controls = &controls_, queue, request](auto respond) {
-          port->read(queue, request,
-                     [=, respond = std::move(respond)](CallOutcome<sink::ReadResponse> response) mutable {
-                       if (response && controls->on_read) controls->on_read(queue, *response);
-                       respond(std::move(response));
-                     });
-        });
+    const auto observe = [controls = &controls_, trace = &trace_, starts = *log_starts_,
+                          queue](const sink::ReadResponse& response) {
+      check_retained(*trace, starts, response);
+      if (controls->on_read) controls->on_read(queue, response);
+    };
+
+    send<sink::ReadResponse>(std::move(done), [port = port_, observe, queue, request](auto respond) {
+      port->read(queue, request,
+                 [observe, respond = std::move(respond)](CallOutcome<sink::ReadResponse> response) mutable {
+                   if (response) observe(*response);
+                   respond(std::move(response));
+                 });
+    });
   }
   void fetch(std::string queue, std::vector<sink::FetchRequest> requests,
              CallDone<sink::FetchResponse> done) override {
@@ -40,17 +60,23 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   }
   void changed(std::string queue, sink::ChangedRequest request, CallDone<sink::ChangedPage> done) override {
     request.limit = std::min(request.limit, controls_.page_rows_max);
-    send<sink::ChangedPage>(
-        std::move(done), [port = port_, controls = &controls_, queue, request](auto respond) {
-          port->changed(
-              queue, request, [=, respond = std::move(respond)](CallOutcome<sink::ChangedPage> page) mutable {
-                if (page && controls->on_row)
-                  for (const auto& row : page->partitions) controls->on_row(queue, row);
-                for (std::size_t i = 0; page && controls->on_row && i < page->tombstones.size(); ++i)
-                  for (const auto& row : page->tombstones[i].partitions) controls->on_row(queue, row);
-                respond(std::move(page));
-              });
-        });
+    const auto observe = [controls = &controls_, starts = log_starts_, queue](const sink::ChangedPage& page) {
+      for (const sink::ChangedRow& row : page.partitions)
+        if (row.log_start > 0) (*starts)[row.pid] = row.log_start;
+
+      if (!controls->on_row) return;
+      for (const sink::ChangedRow& row : page.partitions) controls->on_row(queue, row);
+      for (const sink::Tombstone& tombstone : page.tombstones)
+        for (const sink::ChangedRow& row : tombstone.partitions) controls->on_row(queue, row);
+    };
+
+    send<sink::ChangedPage>(std::move(done), [port = port_, observe, queue, request](auto respond) {
+      port->changed(queue, request,
+                    [observe, respond = std::move(respond)](CallOutcome<sink::ChangedPage> page) mutable {
+                      if (page) observe(*page);
+                      respond(std::move(page));
+                    });
+    });
   }
   void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) override {
     if (controls_.faults.kv_refused) return done(no_response());
@@ -62,6 +88,7 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
     });
   }
   std::optional<std::string> why_no_decoding() const override { return port_->why_no_decoding(); }
+  std::optional<std::string> why_no_trees() const override { return port_->why_no_trees(); }
   bool reads_gzip_metadata() const override { return port_->reads_gzip_metadata(); }
   std::uint64_t compacted_records(const std::string& queue) const override {
     return port_->compacted_records(queue);
@@ -109,16 +136,20 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   }
 
   Scheduler& scheduler_;
+  Trace& trace_;
   BrokerPortControls& controls_;
   Executor& lane_;
-  std::shared_ptr<BrokerPort> port_;  // shared with delayed calls
+  // These are shared with delayed calls.
+  std::shared_ptr<BrokerPort> port_;
+  std::shared_ptr<LogStarts> log_starts_ = std::make_shared<LogStarts>();
 };
 
 }  // namespace
 
-std::unique_ptr<BrokerPort> make_faulty_broker_port(Scheduler& scheduler, BrokerPortControls& controls,
-                                                    Executor& lane, std::unique_ptr<BrokerPort> port) {
-  return std::make_unique<FaultyBrokerPort>(scheduler, controls, lane, std::move(port));
+std::unique_ptr<BrokerPort> make_faulty_broker_port(Scheduler& scheduler, Trace& trace,
+                                                    BrokerPortControls& controls, Executor& lane,
+                                                    std::unique_ptr<BrokerPort> port) {
+  return std::make_unique<FaultyBrokerPort>(scheduler, trace, controls, lane, std::move(port));
 }
 
 }  // namespace queen::sim

@@ -1,4 +1,5 @@
-// Injects delays, failures and lost responses into the sink's calls to the broker.
+// Injects delays, failures and lost responses into the sink's calls to the broker, and checks that
+// its reads agree with its discovery.
 #pragma once
 
 #include <functional>
@@ -6,6 +7,7 @@
 #include <string>
 
 #include "sim/runtime/scheduler.h"
+#include "sim/runtime/trace.h"
 #include "sink/io/broker_port.h"
 
 namespace queen::sim {
@@ -28,8 +30,8 @@ struct BrokerPortControls {
 };
 
 // Delayed calls run on `lane`, which must be stopped before the broker is destroyed.
-std::unique_ptr<sink::BrokerPort> make_faulty_broker_port(Scheduler& scheduler, BrokerPortControls& controls,
-                                                          Executor& lane,
+std::unique_ptr<sink::BrokerPort> make_faulty_broker_port(Scheduler& scheduler, Trace& trace,
+                                                          BrokerPortControls& controls, Executor& lane,
                                                           std::unique_ptr<sink::BrokerPort> port);
 
 }  // namespace queen::sim
