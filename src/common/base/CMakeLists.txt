@@ -16,6 +16,7 @@ queen_add_module(base
   async/executor.cc
   async/fair_pool.cc
   async/frame_pool.cc
+  async/give_way.cc
   async/job.cc
   async/pacer.cc
   async/pool.cc
@@ -32,6 +33,7 @@ if(BUILD_TESTING)
     tests/crash_points_test.cc
     tests/fair_cache_test.cc
     tests/fair_pool_test.cc
+    tests/give_way_test.cc
     tests/job_test.cc
     tests/log_test.cc
     tests/metrics_page_test.cc

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "base/async/give_way.h"
 #include "base/strings.h"
 #include "broker/cluster_service.h"
 #include "broker/pipeline/submit.h"
@@ -52,6 +53,7 @@ CallOutcome<ReadResponse> read_now(broker::Broker& broker, const std::string& te
     records.clear();
     for (const query::Message& message : messages) records.push_back(record_of(message, id));
     out.appends.push_back(blocks->add(pid, records));
+    give_way();
   };
 
   auto read = broker.queries().read_appends(tenant,

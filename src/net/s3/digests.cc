@@ -3,6 +3,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "base/async/give_way.h"
 #include "base/invariant.h"
 #include "base/text.h"
 
@@ -10,10 +11,21 @@ namespace queen::s3 {
 namespace {
 
 Bytes digest(const EVP_MD* kind, BytesView bytes) {
+  const std::unique_ptr<EVP_MD_CTX, void (*)(EVP_MD_CTX*)> context(EVP_MD_CTX_new(), EVP_MD_CTX_free);
+  bool ok = context && EVP_DigestInit_ex(context.get(), kind, nullptr) == 1;
+
+  // Hashing an object takes milliseconds, so it is done in steps.
+  constexpr std::size_t kStepBytes = 64 << 10;
+  for (std::size_t at = 0; ok && at < bytes.size(); at += kStepBytes) {
+    if (at > 0) give_way();
+    const BytesView step = bytes.substr(at, kStepBytes);
+    ok = EVP_DigestUpdate(context.get(), step.data(), step.size()) == 1;
+  }
+
   unsigned char out[EVP_MAX_MD_SIZE];
   unsigned size = 0;
-  const int done = EVP_Digest(bytes.data(), bytes.size(), out, &size, kind, nullptr);
-  INVARIANT(done == 1, "OpenSSL failed to compute {}", EVP_MD_get0_name(kind));
+  ok = ok && EVP_DigestFinal_ex(context.get(), out, &size) == 1;
+  INVARIANT(ok, "OpenSSL failed to compute {}", EVP_MD_get0_name(kind));
   return {reinterpret_cast<const char*>(out), size};
 }
 

@@ -13,6 +13,8 @@
 #include <memory>
 #include <utility>
 
+#include "base/async/give_way.h"
+
 namespace queen {
 
 void Pool::run_all(std::vector<UniqueFunction<void()>> tasks) {
@@ -91,6 +93,7 @@ void run_in_background() {
   } attributes;
   static_assert(sizeof attributes == 48);
   ::syscall(SYS_sched_setattr, 0, &attributes, 0);
+  start_giving_way();
 }
 
 }  // namespace queen

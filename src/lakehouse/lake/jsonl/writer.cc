@@ -10,6 +10,7 @@
 #include <memory>
 #include <utility>
 
+#include "base/async/give_way.h"
 #include "base/bytes.h"
 #include "base/invariant.h"
 #include "base/result.h"
@@ -91,11 +92,25 @@ class ZstdEncoder final : public TextEncoder {
     return {};
   }
 
+  // Has the effect of one call of ZSTD_compressStream2, but gives way after each block. The end of a frame is
+  // not divided: zstd may compress it directly into `to` (see kOutputStepBytes), which gives other bytes.
+  std::size_t compress_in_steps(ZSTD_outBuffer& to, ZSTD_inBuffer& in, ZSTD_EndDirective how) {
+    const std::size_t undivided = how == ZSTD_e_end ? kOutputStepBytes : 0;
+    while (in.size - in.pos > undivided + ZSTD_BLOCKSIZE_MAX && to.pos < to.size) {
+      ZSTD_inBuffer block{in.src, in.pos + ZSTD_BLOCKSIZE_MAX, in.pos};
+      const std::size_t code = ZSTD_compressStream2(context_.get(), &to, &block, ZSTD_e_continue);
+      if (ZSTD_isError(code)) return code;
+      in.pos = block.pos;
+      give_way();
+    }
+    return ZSTD_compressStream2(context_.get(), &to, &in, how);
+  }
+
   Status feed(Bytes& piece, ZSTD_EndDirective how) {
     ZSTD_inBuffer in{piece.data(), piece.size(), 0};
     for (bool done = false; !done;) {
       ZSTD_outBuffer to{step_.get(), kOutputStepBytes, 0};
-      const std::size_t left = ZSTD_compressStream2(context_.get(), &to, &in, how);
+      const std::size_t left = compress_in_steps(to, in, how);
       if (ZSTD_isError(left)) return codec_failed("zstd", ZSTD_getErrorName(left));
       reserve_for(out_, to.pos);
       out_.append(step_.get(), to.pos);

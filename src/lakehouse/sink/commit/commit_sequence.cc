@@ -424,9 +424,16 @@ Task<std::optional<RunStop>> CommitSequence::put_objects(UploadAction action, Up
   // Decides whether the objects get columns for message keys, headers and binary values. The decision need
   // not be saved for a retry after a crash: the retry sees the same previous commit, and either the same
   // records or this attempt's objects, and so decides the same.
-  format.message_columns =
-      pointer_.message_columns || needs_message_columns(*action.plan) ||
-      std::ranges::any_of(upload.kept, [](const auto& kept) { return kept.second.message_columns; });
+  format.message_columns = pointer_.message_columns || std::ranges::any_of(upload.kept, [](const auto& kept) {
+                             return kept.second.message_columns;
+                           });
+  if (!format.message_columns) {
+    // This reads every record, which takes milliseconds. At the executor's priority it would delay pushes.
+    co_await context_.sink.builder_turn();
+    const bool needed = needs_message_columns(*action.plan);
+    co_await resume_on(context_.sink.executor);
+    format.message_columns = needed;
+  }
   Manifest manifest = manifest_before_upload(action, upload);
 
   // The next node to take over the queue may commit any object that it finds in the bucket, so an object's

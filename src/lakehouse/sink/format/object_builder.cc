@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/async/give_way.h"
 #include "base/invariant.h"
 #include "base/message_content.h"
 #include "lake/inference.h"
@@ -18,7 +19,10 @@ Status each_planned_record(const WindowPlan& plan, std::span<const PlannedPartit
   // The records lie in memory in the order of their times, so in object order each append is a cache miss.
   constexpr std::ptrdiff_t kPrefetchDistance = 8;
   const Append* const plan_end = plan.appends->data() + plan.appends->size();
+  // Few enough records for a short wait, and enough to make the cost of give_way() negligible.
+  constexpr std::size_t kRecordsPerStep = 32;
 
+  std::size_t visited = 0;
   for (const PlannedPartition& partition : partitions) {
     for (const Append& append : partition.appends) {
       if (plan_end - &append > kPrefetchDistance) prefetch((&append)[kPrefetchDistance]);
@@ -26,6 +30,7 @@ Status each_planned_record(const WindowPlan& plan, std::span<const PlannedPartit
         lake::Record row{partition.name, record.offset,  record.transaction_id,
                          record.ts,      record.payload, record.identity};
         if (auto status = visit(row); !status) return status;
+        if (++visited % kRecordsPerStep == 0) give_way();
       }
     }
   }
@@ -71,8 +76,11 @@ std::size_t object_count(const WindowPlan& plan, Layout layout) {
 }
 
 bool needs_message_columns(const WindowPlan& plan) {
-  for (const RecordView& record : Records(*plan.appends))
-    if (lake::needs_message_columns(record.payload)) return true;
+  for (const Append& append : *plan.appends) {
+    for (const RecordView& record : Records({&append, 1}))
+      if (lake::needs_message_columns(record.payload)) return true;
+    give_way();
+  }
   return false;
 }
 
