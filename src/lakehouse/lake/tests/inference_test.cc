@@ -255,7 +255,10 @@ class RandomJson {
     if (random_() % 25 == 0) shape = random_() % 7;
     if (shape < 3 || depth > 3) return kScalars[random_() % 20 == 0 ? random_() % 6 : shape % 3];
     if (shape == 3) return object(depth);
-    if (shape == 4) return fmt::format(R"({{"{}":{}}})", random_() % 10, value(0, depth + 1));
+    if (shape == 4) {
+      const std::size_t key = random_() % 10;  // drawn first, since compilers order arguments differently
+      return fmt::format(R"({{"{}":{}}})", key, value(0, depth + 1));
+    }
 
     std::vector<std::string> elements(random_() % 3);
     for (std::string& element : elements) element = value(shape == 5 ? 0 : 3, depth + 1);
