@@ -196,3 +196,36 @@ def test_no_client_is_stranded(cluster, tmp_path, fault):
             print(f"{fault} {round_number + 1}: {time.monotonic() - began:.0f} s")
         clients.check_output()
         print(f"{len(clients.finished)} clients, {clients.written} records")
+
+
+@pytest.mark.full
+def test_pipelined_batches_keep_their_order_through_membership_changes(cluster):
+    """The leader plans nothing during a change. The batches that wait meanwhile must not be overtaken by those that
+    arrive just after it, which for an idempotent producer would be fatal."""
+    kafka, learner = Kafka(bootstrap_of(*cluster)), cluster.new_node(**kafka_env())
+    learner.spawn(QUEEN_RAFT_JOIN="true")
+    topic = kafka.topic()
+    producer = Producer({**kafka.options, "linger.ms": 0, "batch.num.messages": 1, "retries": 0})
+    values, errors, stopping = [], [], threading.Event()
+
+    def produce() -> None:
+        while not stopping.wait(0.0005):
+            producer.poll(0)
+            if len(producer) < 50:
+                values.append(str(len(values)).encode())
+                producer.produce(topic, values[-1], on_delivery=lambda error, _: errors.append(error))
+
+    sender = threading.Thread(target=produce)
+    sender.start()
+    try:
+        for _ in range(40):
+            learner_addresses = {"id": learner.id, "raft": learner.raft_address, "http": learner.http_address}
+            cluster.change_members("POST", "/learners", learner_addresses)
+            cluster.remove(learner)
+    finally:
+        stopping.set()
+        sender.join()
+
+    assert producer.flush(60) == 0
+    assert errors == [None] * len(values)
+    assert [record.value() for record in kafka.read(topic, len(values))] == values

@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "machine/model/command_codec.h"
 #include "machine/model/row_lookup.h"
 
@@ -52,18 +54,20 @@ void CommandRouter::submit(Pending pending) {
   }
 
   const Sequence sequence = ++last_sequence_;
+  call->arrival = sequence;
   calls_.emplace_hint(calls_.end(), sequence, std::move(call));
   schedule_tick();
+  const Leading leading{leading_.load()};
   lock.unlock();
-  attempt(sequence);
+  attempt(sequence, leading);
 }
 
 // Sends a waiting command to the leader, if there is one. Every attempt gets a new sequence number, so that a
 // late response to an earlier attempt is ignored.
-void CommandRouter::attempt(Sequence previous) {
+void CommandRouter::attempt(Sequence previous, Leading leading) {
   const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == context_.settings.raft->self;
-  if (leader.id.value == 0 || (here && !leading_)) return;
+  if (leader.id.value == 0 || (here && leading == Leading::no)) return;
 
   MutexLock lock(mutex_);
   const auto found = calls_.find(previous);
@@ -212,25 +216,52 @@ void CommandRouter::finish(Sequence sequence, RequestResult<machine::Outcome> re
   call.done(std::move(result));
 }
 
+// A leader plans nothing during a membership change, but keeps its term, so the pipelined batches of a Kafka
+// connection stay valid and wait here. New commands go straight to the sequencer only once all those are
+// there. Otherwise a batch could overtake an earlier one of its connection.
 void CommandRouter::on_leadership(bool leading) {
-  leading_ = leading;
-  retry_waiting();
+  if (!leading) {
+    leading_ = false;
+    return retry_waiting();
+  }
+
+  for (Sequence last_arrival = 0;;) {
+    MutexLock lock(mutex_);
+    const auto waiting = waiting_after(last_arrival);
+    if (waiting.empty()) {
+      leading_ = true;
+      return;
+    }
+
+    lock.unlock();
+    for (const auto& [arrival, sequence] : waiting) attempt(sequence, Leading::yes);
+    last_arrival = waiting.back().first;
+  }
 }
 
 void CommandRouter::on_leader() {
   context_.threads.apply->post([this] { retry_waiting(); });
 }
 
-void CommandRouter::retry_waiting() {
-  std::vector<Sequence> waiting;
-  {
-    const MutexLock lock(mutex_);
-    for (const auto& [sequence, call] : calls_) {
-      if (superseded(*call)) call->state = Call::State::waiting;
-      if (call->state == Call::State::waiting) waiting.push_back(sequence);
-    }
+// Returns the waiting commands that arrived after `arrival`, in that order, as their arrival and their
+// current sequence number. The latter does not give the order, because it changes with each attempt.
+std::vector<std::pair<CommandRouter::Sequence, CommandRouter::Sequence>> CommandRouter::waiting_after(
+    Sequence arrival) {
+  std::vector<std::pair<Sequence, Sequence>> waiting;
+  for (const auto& [sequence, call] : calls_) {
+    if (superseded(*call)) call->state = Call::State::waiting;
+    if (call->state == Call::State::waiting && call->arrival > arrival)
+      waiting.emplace_back(call->arrival, sequence);
   }
-  for (const Sequence sequence : waiting) attempt(sequence);
+  std::ranges::sort(waiting);
+  return waiting;
+}
+
+void CommandRouter::retry_waiting() {
+  MutexLock lock(mutex_);
+  const auto waiting = waiting_after(0);
+  lock.unlock();
+  for (const auto& [arrival, sequence] : waiting) attempt(sequence, Leading{leading_.load()});
 }
 
 std::optional<std::int64_t> CommandRouter::leader_clock_offset_us() const {
@@ -263,7 +294,7 @@ std::optional<RequestError> CommandRouter::reason_to_give_up() const {
   // once. Other problems can end at any moment, such as when another node starts, so commands keep waiting
   // for a leader.
   if (status.problem == joining || status.problem == other_directory || status.problem == removed ||
-      status.problem == other_cluster || status.problem == disk_full)
+      status.problem == other_cluster || status.problem == disk_full || status.problem == snapshot_stalled)
     return RequestError{ErrorCode::no_leader, status.problem_text};
   if (status.role == replica::Role::stopped)
     return RequestError{ErrorCode::no_leader, "this node is restarting"};

@@ -77,6 +77,7 @@ class CommandRouter {
       decided,    // `outcome` has arrived, and is held until this node has applied as far as the leader had
     };
     State state = State::waiting;
+    std::uint64_t arrival = 0;  // the sequence number that it had before its first attempt
     std::shared_ptr<machine::Command> command;
     machine::Command* keep = nullptr;
     Callback<machine::Outcome> done;
@@ -89,12 +90,16 @@ class CommandRouter {
   using CallPtr = std::shared_ptr<Call>;
   using Sequence = std::uint64_t;
 
-  void attempt(Sequence previous);
+  // Whether an attempt may go to this node's sequencer.
+  enum class Leading : bool { no, yes };
+
+  void attempt(Sequence previous, Leading leading);
   void submit_here(Sequence sequence, Call& call, Admission::Permit permit);
   void forward(const ForwardedCommand& header, Call& call, NodeId leader);
   void on_failed_attempt(Sequence sequence, const RequestError& error);
   void finish(Sequence sequence, RequestResult<machine::Outcome> result);
   void retry_waiting();
+  std::vector<std::pair<Sequence, Sequence>> waiting_after(Sequence arrival) REQUIRES(mutex_);
   bool superseded(const Call& call) const REQUIRES(mutex_);
 
   void schedule_tick() REQUIRES(mutex_);
