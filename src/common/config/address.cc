@@ -28,11 +28,4 @@ std::optional<Address> parse_address(std::string_view text) {
   return Address{std::string(host), port};
 }
 
-std::optional<std::string> add_to_port(std::string_view address, std::size_t offset) {
-  const auto parsed = parse_address(address);
-  if (!parsed || parsed->port + offset > UINT16_MAX) return std::nullopt;
-  if (offset == 0) return std::string(address);
-  return std::string(address.substr(0, address.rfind(':') + 1)) + std::to_string(parsed->port + offset);
-}
-
 }  // namespace queen::config

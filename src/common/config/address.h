@@ -19,7 +19,4 @@ struct Address {
 // name is not resolved.
 std::optional<Address> parse_address(std::string_view text);
 
-// Returns `address` with `offset` added to its port, or nullopt if it is invalid or the port would be.
-std::optional<std::string> add_to_port(std::string_view address, std::size_t offset);
-
 }  // namespace queen::config

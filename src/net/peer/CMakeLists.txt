@@ -1,8 +1,10 @@
 queen_add_module(peer
   tcp_transport.cc
+  detail/address_book.cc
   detail/channel_worker.cc
   detail/connection.cc
   detail/dialer.cc
+  detail/guests.cc
   detail/listener.cc
   detail/resolver.cc
   detail/frame.cc
@@ -16,6 +18,8 @@ target_link_libraries(queen_peer
 
 if(BUILD_TESTING)
   queen_add_unit_tests(peer
+    tests/guest_test.cc
+    tests/lanes_test.cc
     tests/listener_test.cc
     tests/protocol_test.cc
     tests/support.cc

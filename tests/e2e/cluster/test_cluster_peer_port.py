@@ -1,13 +1,19 @@
-"""Who may use the peer port: the token, mutual TLS, and bytes that are not the protocol."""
+"""The peer port: the token, mutual TLS, bytes that are not the protocol, and one port for all Raft groups."""
 
 import contextlib
+import pathlib
 import random
 import socket
 import subprocess
 
 import pytest
 
+from cluster import MEMBERSHIP, peer_list
+from harness import BASELINE, BINARY, TENANT
 from ledger import Ledger, wait_log
+from links import open_files
+from ports import free_port_block
+from waiting import wait_until
 
 
 def assert_is_shut_out(cluster, outsider, reason: str, **settings: str) -> None:
@@ -123,3 +129,107 @@ def test_garbage_on_the_peer_port_closes_only_that_connection(cluster):
         cluster.followers()[0].restart()
     ledger.check(cluster)
     assert all(node.log().count("peer_refused") < 20 for node in cluster), "the warnings are rate-limited"
+
+
+def set_peer_port(cluster, node, port: int) -> None:
+    """For a node that has not been started yet."""
+    node.raft_port = node.listen_port = port
+    node.raft_address = node.settings["QUEEN_RAFT_LISTEN"] = f"127.0.0.1:{port}"
+    for each in cluster:
+        if not each.running:
+            each.settings["QUEEN_RAFT_PEERS"] = peer_list(cluster)
+
+
+def listening_ports(node) -> set[int]:
+    listening = "0A"
+    files = set(open_files(node.process.pid))
+    rows = [line.split() for line in pathlib.Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    return {int(row[1].split(":")[1], 16) for row in rows if row[3] == listening and f"socket:[{row[9]}]" in files}
+
+
+def wait_stored_everywhere(cluster, ledger: Ledger) -> None:
+    """A node with a replica reads its own copy, and any other relays the fetch."""
+    for node in cluster.running():
+        wait_until(
+            lambda: [each["transactionId"] for each in node.fetch_all(ledger.queue, "p")],
+            lambda names: names == ledger.names,
+            explain=node.log_tail,
+        )
+
+
+def test_the_groups_and_the_relay_of_a_node_share_one_port(make_cluster):
+    cluster, ledger = make_cluster(4, placed=True), Ledger()
+    first_port = free_port_block()
+    for node in cluster:
+        set_peer_port(cluster, node, first_port + node.id)
+    cluster.start()
+
+    ledger.push(cluster.outsider(cluster.group_of()), 3)
+    wait_stored_everywhere(cluster, ledger)
+
+    for node in cluster:
+        assert listening_ports(node) == {node.port, node.raft_port}
+        # The nodes opened their replicas at different times, which is no reason for a warning.
+        assert "peer_refused" not in node.log()
+        assert "refused_by_peer" not in node.log()
+
+
+def upgrade_after_a_full_stop(cluster, ledger: Ledger) -> None:
+    """Founds the cluster with release 0.2, whose membership of group N lists each peer port plus N."""
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    cluster.start()
+    ledger.push(cluster[1], 3)
+    assert cluster[1].raft_port + 1 in listening_ports(cluster[1])
+
+    for node in cluster:
+        assert node.terminate() == 0
+        node.binary = BINARY
+    cluster.start()
+
+
+def peer_addresses(node, group: int) -> dict[int, str]:
+    members = node.get(MEMBERSHIP, group=group).json()["membership"]["members"]
+    return {member["nodeId"]: member["raft"] for member in members}
+
+
+@pytest.mark.full
+def test_a_placed_cluster_upgrades_from_a_port_per_group(make_cluster):
+    cluster, ledger = make_cluster(4, placed=True, QUEEN_RAFT_GROUPS="1"), Ledger()
+    upgrade_after_a_full_stop(cluster, ledger)
+
+    outsider = cluster.outsider(1)
+    ledger.push(outsider, 3)
+    wait_stored_everywhere(cluster, ledger)
+    staying, leaving, _ = holders = cluster.holders(1)
+    assert peer_addresses(staying, group=1) == {node.id: node.raft_address for node in holders}
+    assert not any("peer_address_ignored" in node.log() for node in cluster)
+
+    # The new node takes the address that the stored membership of group 1 has for another member.
+    new = cluster.new_node(QUEEN_RAFT_JOIN="true")
+    set_peer_port(cluster, new, staying.raft_port + 1)
+    cluster.add_learner(new)
+    cluster.drain(outsider)
+    cluster.drain(leaving)
+    cluster.wait_settled()
+
+    assert new in cluster.holders(1)
+    ledger.push(new, 3)
+    wait_stored_everywhere(cluster, ledger)
+
+
+@pytest.mark.full
+def test_a_cluster_with_several_groups_upgrades_from_a_port_per_group(make_cluster):
+    cluster, ledger = make_cluster(QUEEN_RAFT_GROUPS="2", QUEEN_TENANT_GROUPS=f"{TENANT}=1"), Ledger()
+    upgrade_after_a_full_stop(cluster, ledger)
+    ledger.push(cluster[2], 3)
+
+    # The new node takes the address that the stored membership of group 1 has for node 1.
+    new = cluster.new_node()
+    set_peer_port(cluster, new, cluster[1].raft_port + 1)
+    cluster.add_learner(new)
+
+    ledger.push(new, 3)
+    wait_stored_everywhere(cluster, ledger)
+    assert peer_addresses(cluster[1], group=1) == {node.id: node.raft_address for node in cluster}

@@ -62,10 +62,13 @@ void ChannelWorker::wake(NodeId to) {
   const std::uint64_t attempt = ++attempts_;
   outgoing_[to] = {attempt, *address, nullptr};
   shared_.dialer.dial(
-      {*address,
-       {to, channel_, shared_.peers.own_address()},
-       &thread_.context(),
-       [this, to, attempt](DialResult result) { on_dialed(to, attempt, std::move(result)); }});
+      {.address = *address,
+       .request = {.to = to,
+                   .lane = shared_.lane,
+                   .channel = channel_,
+                   .announced_address = shared_.addresses.own_address()},
+       .context = &thread_.context(),
+       .done = [this, to, attempt](DialResult result) { on_dialed(to, attempt, std::move(result)); }});
 }
 
 void ChannelWorker::on_dialed(NodeId to, std::uint64_t attempt, DialResult result) {
@@ -84,7 +87,7 @@ void ChannelWorker::on_dialed(NodeId to, std::uint64_t attempt, DialResult resul
 }
 
 void ChannelWorker::on_outgoing_failure(NodeId to, const Failure& failure) {
-  shared_.peers.failed(to, channel_);
+  shared_.peers.failed(to, channel_, failure.is_closed_lane() ? kClosedLaneBackoffUsMax : kBackoffUsMax);
   shared_.failures.write(to, outgoing_.at(to).address, failure);
   close_outgoing(to);
   shared_.handlers.on_unreachable(to, channel_);

@@ -1,5 +1,5 @@
-// The thread of one channel. It writes that channel's messages to all nodes, and reads and delivers theirs,
-// so a slow handler or a large message on another channel does not delay it.
+// The thread of one channel of one lane. It writes that channel's messages to all nodes, and reads and
+// delivers theirs, so a slow handler or a large message on another channel does not delay it.
 #pragma once
 
 #include <map>
@@ -18,6 +18,8 @@ inline constexpr std::size_t kCallersMax = 64;
 
 // What the workers of a transport share. It outlives them.
 struct WorkerContext {
+  Lane lane = 0;
+  const AddressBook& addresses;
   PeerTable& peers;
   Dialer& dialer;
   FailureLog& failures;
@@ -38,7 +40,7 @@ class ChannelWorker {
   bool try_write(NodeId to);
   // Closes the connection to `to`, whose address has changed.
   void post_reconnect(NodeId to);
-  // Takes over a connection from the listener. Call it on the handshake thread.
+  // Takes over a connection from the listener. Call it on the port's thread.
   void adopt(const Caller& caller, Connection& connection);
 
  private:

@@ -18,7 +18,7 @@ constexpr std::chrono::seconds kRefusalLinger{1};
 
 void FailureLog::write(NodeId node, const std::string& address, const Failure& failure) {
   const Reason reason = failure.cause.reason;
-  if (!is_due({node, address, failure.kind, reason})) return;
+  if (failure.is_closed_lane() || !is_due({node, address, failure.kind, reason})) return;
   std::string text = failure.cause.text;
   if (failure.kind == Failure::Kind::lost)
     return log_.warn("peer_unreachable", {{"peer", node.value}, {"address", address}, {"error", text}});

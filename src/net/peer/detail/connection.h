@@ -31,11 +31,15 @@ struct Failure {
   };
   static Failure lost(std::string text) { return {Kind::lost, {Reason::protocol, std::move(text)}}; }
 
+  // The other node is up, but the lane is not open there.
+  bool is_closed_lane() const { return cause.reason == Reason::lane_closed; }
+
   Kind kind = Kind::lost;
   Refusal cause;  // of a lost connection, only the text is meaningful
 };
 
-// Logs why connections ended, at most once per 10 s for each peer and reason. Thread-safe.
+// Logs why connections ended, at most once per 10 s for each peer and reason. A closed lane is not
+// logged. Thread-safe.
 class FailureLog {
  public:
   static constexpr std::int64_t kPeriodUs = 10'000'000;
@@ -66,7 +70,7 @@ struct ReadLimits {
 // The total leaves room for a certificate chain.
 inline constexpr ReadLimits kHandshakeReadLimits{4 << 10, 64 << 10};
 
-// An authenticated connection on its way from the handshake thread to the thread of its channel.
+// An authenticated connection on its way from the port's thread to the thread of its channel.
 struct Established {
   Socket socket;
   FrameStream stream;

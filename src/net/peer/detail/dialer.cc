@@ -1,8 +1,18 @@
 #include "peer/detail/dialer.h"
 
 #include <boost/asio/connect.hpp>
+#include <utility>
 
 namespace queen::peer::detail {
+namespace {
+
+void report_dial(DialRequest& request, DialResult result) {
+  asio::post(*request.context, [done = std::move(request.done), result = std::move(result)]() mutable {
+    done(std::move(result));
+  });
+}
+
+}  // namespace
 
 class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
  public:
@@ -13,7 +23,10 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
         timer_(dialer.context_),
         socket_(dialer.context_) {}
 
+  DialRequest& request() { return request_; }
+
   void start() {
+    if (closed_) return;
     timer_.expires_after(kHandshakeTimeout);
     timer_.async_wait([self = shared_from_this()](const IoError& cancelled) {
       if (!cancelled) self->fail(Failure::lost(fmt::format("timed out while {}", self->step_)));
@@ -74,10 +87,7 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
   void finish(DialResult result) {
     if (closed_) return;
     close();
-    asio::post(*request_.context, [done = std::move(request_.done), result = std::move(result)]() mutable {
-      done(std::move(result));
-    });
-    dialer_.attempts_.erase(shared_from_this());
+    dialer_.on_finished(shared_from_this(), std::move(result));
   }
 
   Dialer& dialer_;
@@ -92,15 +102,59 @@ class Dialer::Attempt : public std::enable_shared_from_this<Attempt> {
 
 void Dialer::dial(DialRequest request) {
   asio::post(context_, [this, request = std::move(request)]() mutable {
-    const auto attempt = std::make_shared<Attempt>(*this, std::move(request));
-    attempts_.insert(attempt);
-    attempt->start();
+    const std::string address = request.address;
+    targets_[address].waiting.push_back(std::move(request));
+    start_waiting(address);
   });
 }
 
+// Starts as many attempts as the limit allows. Each starts in a handler of its own, because it may finish at
+// once, which changes `targets_`.
+void Dialer::start_waiting(const std::string& address) {
+  Target& target = targets_.at(address);
+  while (!target.waiting.empty() && target.running.size() < kDialsPerAddressMax) {
+    const auto attempt = std::make_shared<Attempt>(*this, std::move(target.waiting.front()));
+    target.waiting.pop_front();
+    target.running.insert(attempt);
+    asio::post(context_, [attempt] { attempt->start(); });
+  }
+  if (target.running.empty()) targets_.erase(address);
+}
+
+void Dialer::on_finished(const std::shared_ptr<Attempt>& attempt, DialResult result) {
+  const std::string& address = attempt->request().address;
+  Target& target = targets_.at(address);
+  target.running.erase(attempt);
+
+  // A network failure would hit the waiting attempts too. If each waited for its own timeout, the last lane
+  // would learn only after half a minute that the node is unreachable.
+  if (!result && result.error().kind == Failure::Kind::lost) {
+    for (DialRequest& waiting : target.waiting) report_dial(waiting, tl::unexpected(result.error()));
+    target.waiting.clear();
+  }
+
+  report_dial(attempt->request(), std::move(result));
+  start_waiting(address);
+}
+
+void Dialer::abandon(Lane lane) {
+  const auto is_of_lane = [lane](const DialRequest& dial) { return dial.request.lane == lane; };
+  std::vector<std::string> addresses;
+  for (auto& [address, target] : targets_) {
+    addresses.push_back(address);
+    std::erase_if(target.waiting, is_of_lane);
+    for (const auto& attempt : target.running)
+      if (is_of_lane(attempt->request())) attempt->close();
+    std::erase_if(target.running, [&](const auto& attempt) { return is_of_lane(attempt->request()); });
+  }
+
+  for (const std::string& address : addresses) start_waiting(address);
+}
+
 void Dialer::close() {
-  for (const auto& attempt : attempts_) attempt->close();
-  attempts_.clear();
+  for (const auto& [address, target] : targets_)
+    for (const auto& attempt : target.running) attempt->close();
+  targets_.clear();
 }
 
 }  // namespace queen::peer::detail

@@ -36,9 +36,10 @@ enum class Reason : std::uint8_t {
   too_large,
   message,  // Handlers::on_message returned an error
   too_many_peers,
+  lane_closed,  // normal while a replica comes or goes, so it is not logged
 };
 BOOST_DESCRIBE_ENUM(Reason, protocol, version, bad_token, wrong_group, wrong_node, tls, checksum, too_large,
-                    message, too_many_peers)
+                    message, too_many_peers, lane_closed)
 std::string_view reason_name(Reason reason);
 
 struct Refusal {

@@ -55,6 +55,13 @@ Result<TlsContext> TlsContext::load(const TlsFiles& files) {
   return loaded;
 }
 
+Result<std::optional<TlsContext>> load_tls_of(const TcpSettings& settings) {
+  if (!settings.tls) return std::optional<TlsContext>();
+  auto loaded = TlsContext::load(*settings.tls);
+  if (!loaded) return std::move(loaded).error();
+  return std::optional(std::move(*loaded));
+}
+
 TlsSession::TlsSession(const TlsContext& context, Side side) : ssl_(SSL_new(context.native()), SSL_free) {
   BIO* input = BIO_new(BIO_s_mem());
   BIO* output = BIO_new(BIO_s_mem());

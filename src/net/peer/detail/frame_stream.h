@@ -28,6 +28,9 @@ class TlsContext {
   std::shared_ptr<SSL_CTX> context_;
 };
 
+// Returns nullopt if the settings have no TLS files. Errors: as TlsContext::load().
+Result<std::optional<TlsContext>> load_tls_of(const TcpSettings& settings);
+
 // One side of a TLS connection. One thread at a time.
 class TlsSession {
  public:

@@ -22,14 +22,14 @@ constexpr BytesView kAcceptorLabel = "queen acceptor";
 struct Hello {
   static constexpr std::size_t kOriginalFields = 7;
   Versions offered;
-  std::uint16_t group = 0;
+  Lane lane = 0;
   NodeId from, to;
   std::uint8_t channel = 0;  // checked after the versions, because a later version may have more
   BytesView nonce;
   std::string address;
   std::uint64_t shared_settings = 0;
 };
-BOOST_DESCRIBE_STRUCT(Hello, (), (offered, group, from, to, channel, nonce, address, shared_settings))
+BOOST_DESCRIBE_STRUCT(Hello, (), (offered, lane, from, to, channel, nonce, address, shared_settings))
 
 struct HelloFormat {
   static void layout(auto& io, wire::Is<Versions> auto& versions) { io(versions.min, versions.max); }
@@ -66,7 +66,7 @@ ConnectorHandshake::ConnectorHandshake(const Identity& self, const Request& requ
     : self_(self) {
   const std::string address =
       config::parse_address(request.announced_address) ? request.announced_address : "";
-  hello_ = wire::to_binary<HelloFormat>(Hello{self.versions, self.group, self.node, request.to,
+  hello_ = wire::to_binary<HelloFormat>(Hello{self.versions, request.lane, self.node, request.to,
                                               static_cast<std::uint8_t>(request.channel), nonce, address,
                                               self.shared_settings});
 }
@@ -96,10 +96,10 @@ OrRefusal<Frame> AcceptorHandshake::receive(const Frame& frame) {
 
 OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
   Hello hello;
-  if (!wire::read_binary<HelloFormat>(frame.payload, hello) || hello.from.value == 0)
-    return refuse_unexpected(frame);
+  if (!wire::read_binary<HelloFormat>(frame.payload, hello)) return refuse_unexpected(frame);
+  // A guest has no id, and every other caller has one.
+  if ((hello.from == NodeId{}) != (hello.lane == kGuestLane)) return refuse_unexpected(frame);
   from_ = hello.from;
-  group_ = hello.group;
   shared_settings_ = hello.shared_settings;
 
   const Versions offered = hello.offered;
@@ -112,7 +112,10 @@ OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
   }
   if (hello.channel >= kChannels || (!hello.address.empty() && !config::parse_address(hello.address)))
     return refuse_unexpected(frame);
-  request_ = {hello.to, static_cast<Channel>(hello.channel), hello.address};
+  request_ = {.to = hello.to,
+              .lane = hello.lane,
+              .channel = static_cast<Channel>(hello.channel),
+              .announced_address = hello.address};
   hello_ = frame.payload;
   append_le(challenge_, version);
   challenge_.append(nonce_);
@@ -123,10 +126,14 @@ OrRefusal<Frame> AcceptorHandshake::receive_hello(const Frame& frame) {
 OrRefusal<Frame> AcceptorHandshake::receive_proof(const Frame& frame) const {
   if (!equal_in_constant_time(frame.payload, proof_of(kConnectorLabel, self_.token, hello_, challenge_)))
     return refuse(Reason::bad_token, "QUEEN_RAFT_TOKEN differs between the two nodes");
-  if (group_ != self_.group) {
-    return refuse(Reason::wrong_group,
-                  fmt::format("expected Raft group {} at this address, found group {}", group_, self_.group));
+  if (request_.lane != kGuestLane) {
+    if (auto checked = check_node(); !checked) return tl::unexpected(std::move(checked).error());
   }
+  return Frame{FrameType::accept, proof_of(kAcceptorLabel, self_.token, hello_, challenge_)};
+}
+
+// Checks what a node knows about the cluster and a guest does not.
+OrRefusal<void> AcceptorHandshake::check_node() const {
   if (shared_settings_ != self_.shared_settings)
     return refuse(Reason::wrong_group,
                   "QUEEN_RAFT_GROUPS or QUEEN_TENANT_GROUPS differs between the two nodes");
@@ -137,7 +144,7 @@ OrRefusal<Frame> AcceptorHandshake::receive_proof(const Frame& frame) const {
   }
   if (from_ == self_.node)
     return refuse(Reason::wrong_node, fmt::format("both nodes have QUEEN_RAFT_NODE_ID {}", from_.value));
-  return Frame{FrameType::accept, proof_of(kAcceptorLabel, self_.token, hello_, challenge_)};
+  return {};
 }
 
 }  // namespace queen::peer::detail

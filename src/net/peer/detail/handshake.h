@@ -7,7 +7,7 @@
 #include <string>
 
 #include "peer/detail/frame.h"
-#include "peer/transport.h"
+#include "peer/tcp_transport.h"
 
 namespace queen::peer::detail {
 
@@ -18,18 +18,21 @@ struct Versions {
 
 // What a node knows about itself.
 struct Identity {
-  NodeId node;
-  std::uint16_t group = 0;
+  NodeId node;  // 0 for a guest
   std::string token;
   Versions versions = {};
   std::uint64_t shared_settings = 0;  // see TcpSettings
 };
 
+// The lane in the hello of a guest. No transport has it.
+inline constexpr Lane kGuestLane = 0xFFFD;
+
 // What the connecting node asks for.
 struct Request {
   NodeId to;
+  Lane lane = 0;
   Channel channel = Channel::control;
-  std::string announced_address;  // of the connecting node; may be empty
+  std::string announced_address{};  // of the connecting node; may be empty
 };
 
 inline constexpr std::size_t kNonceBytes = 32;
@@ -62,11 +65,11 @@ class AcceptorHandshake {
  private:
   OrRefusal<Frame> receive_hello(const Frame& frame);
   OrRefusal<Frame> receive_proof(const Frame& frame) const;
+  OrRefusal<void> check_node() const;
 
   Identity self_;
   Bytes nonce_, hello_, challenge_;
   NodeId from_;
-  std::uint16_t group_ = 0;
   std::uint64_t shared_settings_ = 0;
   Request request_;
 };

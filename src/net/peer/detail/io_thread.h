@@ -9,6 +9,7 @@
 #include <boost/asio/post.hpp>
 #include <boost/asio/steady_timer.hpp>
 #include <functional>
+#include <future>
 #include <string>
 #include <thread>
 
@@ -35,6 +36,15 @@ class IoThread {
       const auto work = asio::make_work_guard(context_);
       context_.run();
     });
+  }
+
+  // Runs what was posted so far and then `work`, and waits for it. Call it on another thread, between start()
+  // and stop().
+  void run_and_wait(std::function<void()> work) {
+    std::packaged_task<void()> task(std::move(work));
+    const std::future<void> done = task.get_future();
+    asio::post(context_, [task = std::move(task)]() mutable { task(); });
+    done.wait();
   }
 
   // Runs what was posted so far and then `close`, and joins the thread. Nothing runs after `close`.

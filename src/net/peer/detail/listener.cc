@@ -13,6 +13,13 @@ constexpr std::chrono::milliseconds kAcceptRetry{100};
 // The kernel lowers this to net.core.somaxconn.
 constexpr int kListenBacklog = 4096;
 
+// A socket that listens on [::] sees an IPv4 caller as ::ffff:a.b.c.d.
+bool is_loopback_ip(const asio::ip::address& ip) {
+  if (ip.is_v6() && ip.to_v6().is_v4_mapped())
+    return asio::ip::make_address_v4(asio::ip::v4_mapped, ip.to_v6()).is_loopback();
+  return ip.is_loopback();
+}
+
 }  // namespace
 
 Listener::Listener(asio::io_context& context, Identity self, std::optional<TlsContext> tls, Logger log,
@@ -78,9 +85,11 @@ void Listener::authenticate(Socket socket) {
   if (disconnected) return;
   make_room();
   set_socket_options(socket);
-  pending_.push_back({remote.address().to_string(), AcceptorHandshake(self_, make_nonce()),
-                      std::make_shared<Connection>(std::move(socket), FrameStream(Side::acceptor, tls_),
-                                                   kHandshakeReadLimits)});
+  pending_.push_back({.ip = remote.address().to_string(),
+                      .from_loopback = is_loopback_ip(remote.address()),
+                      .handshake = AcceptorHandshake(self_, make_nonce()),
+                      .connection = std::make_shared<Connection>(
+                          std::move(socket), FrameStream(Side::acceptor, tls_), kHandshakeReadLimits)});
   // The reference stays valid, because an entry is removed only after its connection is closed.
   Pending& pending = pending_.back();
   const auto on_failure = [this, &pending](const Failure& failure) {
@@ -97,12 +106,16 @@ void Listener::authenticate(Socket socket) {
 OrRefusal<void> Listener::on_frame(Pending& pending, const Frame& frame) {
   auto reply = pending.handshake.receive(frame);
   if (!reply) return tl::unexpected(std::move(reply).error());
-  const bool authenticated = reply->type == FrameType::accept;
-  pending.connection->send(std::move(*reply));
-  if (authenticated)
-    on_authenticated_({pending.handshake.from(), pending.ip, pending.handshake.request()},
-                      *pending.connection);
-  return {};
+  if (reply->type != FrameType::accept) {
+    pending.connection->send(std::move(*reply));
+    return {};
+  }
+
+  const Caller caller{.node = pending.handshake.from(),
+                      .ip = pending.ip,
+                      .from_loopback = pending.from_loopback,
+                      .request = pending.handshake.request()};
+  return on_authenticated_(caller, std::move(*reply), *pending.connection);
 }
 
 void Listener::make_room() {

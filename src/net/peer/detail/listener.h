@@ -1,4 +1,4 @@
-// Accepts and authenticates incoming connections. It runs on the handshake thread, so that strangers cost the
+// Accepts and authenticates incoming connections. It runs on the port's thread, so that strangers cost the
 // channels' threads nothing.
 #pragma once
 
@@ -17,17 +17,19 @@ namespace queen::peer::detail {
 // address that has the most, so that idle connections cannot lock out a node.
 inline constexpr std::size_t kUnauthenticatedMax = 128;
 
-// The node at the other end of an incoming connection.
+// The node or guest at the other end of an incoming connection.
 struct Caller {
   NodeId node;
   std::string ip;
+  bool from_loopback = false;
   Request request;
 };
 
 class Listener {
  public:
-  // Called after a successful handshake. It must release() the connection, whose accept frame is unwritten.
-  using OnAuthenticated = std::function<void(const Caller&, Connection&)>;
+  // Called when a caller has proved the token. It either returns a refusal, or sends `accept` on the
+  // connection and then calls its release().
+  using OnAuthenticated = std::function<OrRefusal<void>(const Caller&, Frame accept, Connection&)>;
 
   Listener(asio::io_context& context, Identity self, std::optional<TlsContext> tls, Logger log, Clock& clock);
 
@@ -35,12 +37,13 @@ class Listener {
   Status bind(const std::string& address);
   // Call it before the thread starts.
   void start(OnAuthenticated on_authenticated);
-  // Call it on the handshake thread.
+  // Call it on the port's thread.
   void close();
 
  private:
   struct Pending {
     std::string ip;
+    bool from_loopback = false;
     AcceptorHandshake handshake;
     std::shared_ptr<Connection> connection;
   };

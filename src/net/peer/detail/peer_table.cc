@@ -15,42 +15,23 @@ std::size_t queued_bytes_of(const Bytes& message) {
 
 }  // namespace
 
-std::optional<NodeId> PeerTable::set_address(NodeId node, std::string address, Source source) {
+void PeerTable::on_address_changed(NodeId node) {
   const MutexLock lock(mutex_);
-  if (node == self_) {
-    own_address_ = std::move(address);
-    return std::nullopt;
-  }
-  const auto [entry, added] = peers_.try_emplace(node);
-  Peer& peer = entry->second;
-  if (source < peer.source) return std::nullopt;
-  const bool changed = !added && peer.address != address;
-  peer.address = std::move(address);
-  peer.source = source;
-  peer.last_use = ++uses_;
-  if (changed) {
-    reset_backoff(peer);
-    return node;
-  }
-  if (peers_.size() <= kPeersMax) return std::nullopt;
-  const NodeId removed = std::ranges::min_element(peers_, {}, [](const auto& candidate) {
-                           return std::pair(candidate.second.source, candidate.second.last_use);
-                         })->first;
-  peers_.erase(removed);
-  return removed;
-}
-
-std::string PeerTable::own_address() const {
-  const MutexLock lock(mutex_);
-  return own_address_;
+  const auto entry = peers_.find(node);
+  if (entry == peers_.end()) return;
+  if (addresses_.address_of(node))
+    reset_backoff(entry->second);
+  else
+    peers_.erase(entry);
 }
 
 PeerTable::Pushed PeerTable::push(NodeId to, Channel channel, Bytes message) {
   if (message.size() > std::numeric_limits<std::uint32_t>::max()) return Pushed::dropped;
   const MutexLock lock(mutex_);
-  const auto entry = peers_.find(to);
+  auto entry = peers_.find(to);
+  if (entry == peers_.end() && addresses_.address_of(to)) entry = peers_.emplace(to, Peer{}).first;
   if (closed_ || entry == peers_.end()) return Pushed::dropped;
-  entry->second.last_use = ++uses_;
+
   Outbox& outbox = entry->second.outboxes[static_cast<std::size_t>(channel)];
   if (outbox.retry_at_us && clock_.mono_us() < *outbox.retry_at_us) return Pushed::dropped;
   outbox.retry_at_us.reset();
@@ -64,7 +45,7 @@ std::optional<std::string> PeerTable::address_to_dial(NodeId to, Channel channel
   const MutexLock lock(mutex_);
   Outbox* outbox = find(to, channel);
   if (outbox == nullptr) return std::nullopt;
-  if (!outbox->messages.empty()) return peers_.at(to).address;
+  if (!outbox->messages.empty()) return addresses_.address_of(to);
   deactivate(*outbox);
   return std::nullopt;
 }
@@ -89,7 +70,7 @@ void PeerTable::connected(NodeId to, Channel channel) {
   if (Outbox* outbox = find(to, channel)) outbox->connected_at_us = clock_.mono_us();
 }
 
-void PeerTable::failed(NodeId to, Channel channel) {
+void PeerTable::failed(NodeId to, Channel channel, std::int64_t backoff_us_max) {
   std::deque<Bytes> dropped;  // freed after the lock is released
   const MutexLock lock(mutex_);
   Outbox* outbox = find(to, channel);
@@ -98,9 +79,10 @@ void PeerTable::failed(NodeId to, Channel channel) {
   outbox->bytes = 0;
   // A handshake alone does not reset the delay, because the node may refuse the first message every time.
   const std::int64_t now_us = clock_.mono_us();
-  if (outbox->connected_at_us && now_us - *outbox->connected_at_us >= kBackoffUsMax) outbox->backoff_us = 0;
+  if (outbox->connected_at_us && now_us - *outbox->connected_at_us >= kStableConnectionUs)
+    outbox->backoff_us = 0;
   outbox->connected_at_us.reset();
-  outbox->backoff_us = std::clamp(2 * outbox->backoff_us, kBackoffUsMin, kBackoffUsMax);
+  outbox->backoff_us = std::clamp(2 * outbox->backoff_us, kBackoffUsMin, backoff_us_max);
   outbox->retry_at_us = now_us + outbox->backoff_us;
   deactivate(*outbox);
 }

@@ -1,5 +1,5 @@
-// The addresses of the other nodes, and the send queue and reconnect delay of each node and channel. This is
-// the only state that the callers of the transport share with its threads. No I/O. Thread-safe.
+// One lane's send queue and reconnect delay for each node and channel. Apart from the addresses, this is the
+// only state that the callers of the transport share with its threads. No I/O. Thread-safe.
 #pragma once
 
 #include <array>
@@ -12,26 +12,26 @@
 
 #include "base/clock.h"
 #include "base/mutex.h"
-#include "peer/transport.h"
+#include "peer/detail/address_book.h"
 
 namespace queen::peer::detail {
 
-// When the table is full, the node that was used least recently is removed, announced ones first.
-inline constexpr std::size_t kPeersMax = 256;
 inline constexpr std::int64_t kBackoffUsMin = 50'000;
-inline constexpr std::int64_t kBackoffUsMax = 1'000'000;
+// A founder that restarts with an empty disk waits two election timeouts, 2 s by default, for a member to
+// reach it before it founds a new cluster. This leaves time for several attempts.
+inline constexpr std::int64_t kBackoffUsMax = 500'000;
+// If only the lane was closed. It usually opens soon, but each attempt costs the other node a handshake.
+inline constexpr std::int64_t kClosedLaneBackoffUsMax = 250'000;
+// A connection that has lasted this long resets the delay.
+inline constexpr std::int64_t kStableConnectionUs = 1'000'000;
 
 class PeerTable {
  public:
-  PeerTable(NodeId self, std::uint64_t queue_bytes_max, Clock& clock)
-      : self_(self), queue_bytes_max_(queue_bytes_max), clock_(clock) {}
+  PeerTable(const AddressBook& addresses, std::uint64_t queue_bytes_max, Clock& clock)
+      : addresses_(addresses), queue_bytes_max_(queue_bytes_max), clock_(clock) {}
 
-  // An announced address never replaces a configured one.
-  enum class Source : bool { announced, configured };
-  // Returns the node whose connections are now out of date, if any: `node` if its address changed, or the
-  // node that was removed to make room.
-  std::optional<NodeId> set_address(NodeId node, std::string address, Source source);
-  std::string own_address() const;
+  // Call it for a node that AddressBook::set() has returned.
+  void on_address_changed(NodeId node);
 
   // After `wake`, the caller must make the channel's thread call address_to_dial() or take(). Further pushes
   // return `queued` until one of those finds the queue empty, so a burst costs one wake-up.
@@ -44,7 +44,7 @@ class PeerTable {
 
   void connected(NodeId to, Channel channel);
   // Drops the queue, and every message that is pushed during the reconnect delay.
-  void failed(NodeId to, Channel channel);
+  void failed(NodeId to, Channel channel, std::int64_t backoff_us_max);
   void reset_backoff(NodeId node);
 
   // Drops all later pushes, and waits until the queued messages are written or `timeout` has passed.
@@ -59,23 +59,18 @@ class PeerTable {
     std::optional<std::int64_t> retry_at_us, connected_at_us;
   };
   struct Peer {
-    std::string address;
-    Source source = Source::announced;
-    std::uint64_t last_use = 0;
     std::array<Outbox, kChannels> outboxes;
   };
   Outbox* find(NodeId node, Channel channel) REQUIRES(mutex_);
   void deactivate(Outbox& outbox) REQUIRES(mutex_);
   static void reset_backoff(Peer& peer);
 
-  const NodeId self_;
+  const AddressBook& addresses_;
   const std::uint64_t queue_bytes_max_;
   Clock& clock_;
-  mutable Mutex mutex_;
+  Mutex mutex_;
   ConditionVariable deactivated_;
-  std::string own_address_ GUARDED_BY(mutex_);
-  std::map<NodeId, Peer> peers_ GUARDED_BY(mutex_);
-  std::uint64_t uses_ GUARDED_BY(mutex_) = 0;
+  std::map<NodeId, Peer> peers_ GUARDED_BY(mutex_);  // those in the address book that were sent a message
   bool closed_ GUARDED_BY(mutex_) = false;
 };
 

@@ -35,9 +35,9 @@ OrRefusal<std::vector<Bytes>> read_payloads(BytesView bytes, std::size_t step,
 
 // Node 1 connects to node 2 in group 3.
 struct Exchange {
-  Identity connector{NodeId{1}, 3, "secret"};
-  Identity acceptor{NodeId{2}, 3, "secret"};
-  Request request{NodeId{2}, Channel::log, "a:7400"};
+  Identity connector{NodeId{1}, "secret"};
+  Identity acceptor{NodeId{2}, "secret"};
+  Request request{.to = NodeId{2}, .lane = 3, .channel = Channel::log, .announced_address = "a:7400"};
 
   ConnectorHandshake make_connector() const { return {connector, request, Bytes(kNonceBytes, '\x11')}; }
   AcceptorHandshake make_acceptor(char nonce = '\x22') const { return {acceptor, Bytes(kNonceBytes, nonce)}; }
@@ -131,13 +131,26 @@ TEST(PeerHandshake, NamesEachMismatch) {
     exchange.request.to = to;
     return outcome_of(exchange.run());
   };
-  EXPECT_EQ(outcome_with({NodeId{1}, 3, "other"}), "bad_token");
-  EXPECT_EQ(outcome_with({NodeId{1}, 3, ""}), "bad_token");
-  EXPECT_EQ(outcome_with({NodeId{1}, 4, "secret"}), "wrong_group");
-  EXPECT_EQ(outcome_with({NodeId{1}, 3, "secret", {}, 7}), "wrong_group");
-  EXPECT_EQ(outcome_with({NodeId{1}, 3, "secret"}, NodeId{5}), "wrong_node");
-  EXPECT_EQ(outcome_with({NodeId{2}, 3, "secret"}), "wrong_node");
-  EXPECT_EQ(outcome_with({NodeId{0}, 3, "secret"}), "protocol");
+  EXPECT_EQ(outcome_with({NodeId{1}, "other"}), "bad_token");
+  EXPECT_EQ(outcome_with({NodeId{1}, ""}), "bad_token");
+  EXPECT_EQ(outcome_with({.node = NodeId{1}, .token = "secret", .shared_settings = 7}), "wrong_group");
+  EXPECT_EQ(outcome_with({NodeId{1}, "secret"}, NodeId{5}), "wrong_node");
+  EXPECT_EQ(outcome_with({NodeId{2}, "secret"}), "wrong_node");
+  EXPECT_EQ(outcome_with({NodeId{0}, "secret"}), "protocol");
+}
+
+TEST(PeerHandshake, AGuestNeedsTheTokenButNoIdOrSettings) {
+  Exchange exchange;
+  exchange.acceptor.shared_settings = 7;
+  exchange.connector.node = NodeId{};
+  exchange.request = {.to = NodeId{}, .lane = kGuestLane};
+  EXPECT_EQ(outcome_of(exchange.run()), "ok");
+
+  exchange.connector.token = "other";
+  EXPECT_EQ(outcome_of(exchange.run()), "bad_token");
+
+  exchange.connector = {NodeId{1}, "secret"};
+  EXPECT_EQ(outcome_of(exchange.run()), "protocol");
 }
 
 TEST(PeerHandshake, ARecordedProofCannotBeReplayed) {

@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <poll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -122,7 +123,13 @@ ReservedPort::ReservedPort() : socket_(::socket(AF_INET, SOCK_STREAM, 0)) {
 }
 
 void ReservedPort::listen_silently() const {
-  EXPECT_EQ(::listen(socket_.get(), 16), 0);
+  EXPECT_EQ(::listen(socket_.get(), 128), 0);
+}
+
+std::optional<Descriptor> ReservedPort::accept(std::chrono::milliseconds timeout) const {
+  pollfd readable{.fd = socket_.get(), .events = POLLIN, .revents = 0};
+  if (::poll(&readable, 1, static_cast<int>(timeout.count())) != 1) return std::nullopt;
+  return Descriptor(::accept(socket_.get(), nullptr, nullptr));
 }
 
 TestNode::TestNode(std::uint64_t node) {
@@ -132,22 +139,34 @@ TestNode::TestNode(std::uint64_t node) {
 }
 
 void TestNode::start() {
-  transport.reset();
-  auto listening = listen_tcp(settings, Logger(log, "peer"));
-  INVARIANT(listening.has_value(), "{}", listening.error().what);
-  transport = std::move(*listening);
+  stop();
+  auto bound = listen_tcp(settings, Logger(log, "peer"));
+  INVARIANT(bound.has_value(), "{}", bound.error().what);
+  listening = std::move(*bound);
+  transport = open(0);
   transport->set_address(id(), port.address());
-  const auto on_message = [this](NodeId from, Channel channel, Bytes message) -> Status {
+}
+
+void TestNode::stop() {
+  transport.reset();
+  listening.reset();
+}
+
+std::unique_ptr<Transport> TestNode::open(Lane lane) {
+  auto opened = listening->open(lane, Logger(log, "peer"));
+  INVARIANT(opened.has_value(), "{}", opened.error().what);
+  const auto on_message = [this, lane](NodeId from, Channel channel, Bytes message) -> Status {
     if (auto inspected = inspect(channel, message); !inspected) return inspected;
     const std::lock_guard lock(mutex_);
-    received_.push_back({from, channel, std::move(message)});
+    received_.push_back({from, channel, std::move(message), lane});
     return {};
   };
   const auto on_unreachable = [this](NodeId, Channel) {
     const std::lock_guard lock(mutex_);
     ++unreachable_count_;
   };
-  transport->start({on_message, on_unreachable});
+  (*opened)->start({on_message, on_unreachable});
+  return std::move(*opened);
 }
 
 std::vector<Received> TestNode::received() const {
@@ -189,8 +208,8 @@ void RawClient::connect(const TestNode& node) {
   ASSERT_EQ(::connect(socket_.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address), 0);
 }
 
-void RawClient::authenticate(NodeId from, const TestNode& node) {
-  detail::ConnectorHandshake handshake({from, 0, kToken}, {node.id(), Channel::control, ""},
+void RawClient::authenticate(NodeId from, const TestNode& node, Lane lane) {
+  detail::ConnectorHandshake handshake({.node = from, .token = kToken}, {.to = node.id(), .lane = lane},
                                        detail::make_nonce());
   for (std::optional<detail::Frame> next = handshake.hello(); next;) {
     send(*next);

@@ -54,6 +54,8 @@ class ReservedPort {
   std::string address() const { return "127.0.0.1:" + std::to_string(number_); }
   // Lets the kernel accept connections that nobody reads.
   void listen_silently() const;
+  // After listen_silently(), returns the next connection, or nullopt if none arrives within `timeout`.
+  std::optional<Descriptor> accept(std::chrono::milliseconds timeout) const;
 
  private:
   Descriptor socket_;
@@ -64,18 +66,22 @@ struct Received {
   NodeId from;
   Channel channel = Channel::control;
   Bytes message;
+  Lane lane = 0;
   bool operator==(const Received&) const = default;
 };
 
 inline constexpr const char* kToken = "the token";
 
-// A transport that records what it receives. Change the public members before start().
+// A port whose transports record what they receive. Change the public members before start().
 class TestNode {
  public:
   explicit TestNode(std::uint64_t node);
-  ~TestNode() { transport.reset(); }
-  // Starts a new transport on the node's port.
+  ~TestNode() { stop(); }
+  // Listens anew, and starts `transport` on lane 0.
   void start();
+  void stop();
+  // Returns the started transport of a lane. Destroy it before the node stops.
+  std::unique_ptr<Transport> open(Lane lane);
   void learn_address_of(const TestNode& other) { transport->set_address(other.id(), other.port.address()); }
   NodeId id() const { return settings.self; }
 
@@ -89,6 +95,7 @@ class TestNode {
   RecordedLog log;
   // Runs before a message is recorded. The message is not recorded if it fails.
   std::function<Status(Channel, const Bytes&)> inspect = [](Channel, const Bytes&) { return Status(); };
+  std::unique_ptr<Port> listening;
   std::unique_ptr<Transport> transport;
 
  private:
@@ -107,7 +114,7 @@ class RawClient {
   explicit RawClient(const char* source = "127.0.0.1");
   void connect(const TestNode& node);
   // Runs the handshake for the control channel.
-  void authenticate(NodeId from, const TestNode& node);
+  void authenticate(NodeId from, const TestNode& node, Lane lane = 0);
   void write(BytesView bytes) const;
   void send(detail::Frame frame);
   // Returns nullopt when the connection is closed.

@@ -1,4 +1,4 @@
-// Queues, reconnect delays and the log's rate limit, on a manual clock.
+// Addresses, queues, reconnect delays and the log's rate limit, on a manual clock.
 #include "peer/detail/connection.h"
 #include "peer/detail/peer_table.h"
 #include "peer/tests/support.h"
@@ -7,28 +7,31 @@
 namespace queen::peer::test {
 namespace {
 
+using detail::AddressBook;
 using detail::Failure;
 using detail::FailureLog;
 using detail::PeerTable;
 using Pushed = PeerTable::Pushed;
-using Source = PeerTable::Source;
+using Source = detail::AddressSource;
 
 class PeerTableTest : public testing::Test {
  protected:
   static constexpr NodeId kPeer{2};
-  PeerTableTest() { table.set_address(kPeer, "a:1", Source::configured); }
+  PeerTableTest() { addresses.set(kPeer, "a:1", Source::first_group); }
   Pushed push(Bytes message = "m") { return table.push(kPeer, Channel::log, std::move(message)); }
 
   // Fails the connection, and returns for how long messages are dropped.
-  int delay_ms_after_failure() {
-    table.failed(kPeer, Channel::log);
+  int delay_ms_after_failure(std::int64_t backoff_us_max = detail::kBackoffUsMax) {
+    push();
+    table.failed(kPeer, Channel::log, backoff_us_max);
     int ms = 0;
     for (; push() == Pushed::dropped && ms < 5000; ++ms) clock.advance(1000);
     return ms;
   }
 
   ManualClock clock;
-  PeerTable table{NodeId{1}, 1000, clock};
+  AddressBook addresses{NodeId{1}};
+  PeerTable table{addresses, 1000, clock};
 };
 
 TEST_F(PeerTableTest, ABurstCostsOneWakeUpAndOneBatch) {
@@ -54,8 +57,13 @@ TEST_F(PeerTableTest, EmptyMessagesFillTheQueueToo) {
   EXPECT_EQ(push(""), Pushed::dropped);
 }
 
-TEST_F(PeerTableTest, TheDelayDoublesFrom50MsTo1Second) {
-  for (const int ms : {50, 100, 200, 400, 800, 1000, 1000}) EXPECT_EQ(delay_ms_after_failure(), ms);
+TEST_F(PeerTableTest, TheDelayDoublesFrom50To500Ms) {
+  for (const int ms : {50, 100, 200, 400, 500, 500}) EXPECT_EQ(delay_ms_after_failure(), ms);
+}
+
+TEST_F(PeerTableTest, AClosedLaneShortensTheDelay) {
+  for (int failures = 0; failures < 5; ++failures) delay_ms_after_failure();
+  EXPECT_EQ(delay_ms_after_failure(detail::kClosedLaneBackoffUsMax), 250);
 }
 
 TEST_F(PeerTableTest, OnlyAConnectionThatLastedResetsTheDelay) {
@@ -67,18 +75,48 @@ TEST_F(PeerTableTest, OnlyAConnectionThatLastedResetsTheDelay) {
   EXPECT_EQ(delay_ms_after_failure(), 50);
 }
 
-TEST_F(PeerTableTest, AnAnnouncedAddressDoesNotReplaceAConfiguredOne) {
-  EXPECT_FALSE(table.set_address(kPeer, "b:1", Source::announced));
+TEST_F(PeerTableTest, ANewAddressEndsTheDelay) {
   push();
-  EXPECT_EQ(table.address_to_dial(kPeer, Channel::log), "a:1");
+  table.failed(kPeer, Channel::log, detail::kBackoffUsMax);
+  ASSERT_EQ(addresses.set(kPeer, "b:1", Source::first_group), kPeer);
+  table.on_address_changed(kPeer);
+  EXPECT_EQ(push(), Pushed::wake);
+  EXPECT_EQ(table.address_to_dial(kPeer, Channel::log), "b:1");
 }
 
 TEST_F(PeerTableTest, AnnouncedNodesDisplaceOnlyEachOther) {
-  for (std::uint64_t node = 10; node < 10 + 2 * detail::kPeersMax; ++node)
-    table.set_address(NodeId{node}, "b:1", Source::announced);
+  for (std::uint64_t node = 10; node < 10 + 2 * detail::kPeersMax; ++node) {
+    if (const auto dropped = addresses.set(NodeId{node}, "b:1", Source::announced))
+      table.on_address_changed(*dropped);
+    ASSERT_EQ(table.push(NodeId{node}, Channel::log, "m"), Pushed::wake);
+  }
   EXPECT_EQ(table.push(NodeId{10}, Channel::log, "m"), Pushed::dropped);
-  EXPECT_EQ(table.push(NodeId{9 + 2 * detail::kPeersMax}, Channel::log, "m"), Pushed::wake);
   EXPECT_EQ(push(), Pushed::wake);
+}
+
+TEST(PeerAddressBook, TheMoreReliableSourceWinsInEitherOrder) {
+  const NodeId self{1}, other{2};
+  const std::vector<Source> ascending = {detail::address_source_of(5), detail::address_source_of(kNodeLane),
+                                         Source::announced, detail::address_source_of(0)};
+  AddressBook book(self);
+  for (std::size_t rank = 1; rank < ascending.size(); ++rank) {
+    const std::string reliable = "reliable:" + std::to_string(rank);
+    for (const NodeId node : {self, other}) {
+      book.set(node, "earlier:1", ascending[rank - 1]);
+      book.set(node, reliable, ascending[rank]);
+      EXPECT_FALSE(book.set(node, "later:1", ascending[rank - 1]));
+    }
+    EXPECT_EQ(book.address_of(other), reliable);
+    EXPECT_EQ(book.own_address(), reliable);
+  }
+}
+
+TEST(PeerAddressBook, OnlyAChangeOutdatesConnections) {
+  const NodeId other{2};
+  AddressBook book(NodeId{1});
+  EXPECT_FALSE(book.set(other, "a:1", Source::announced));
+  EXPECT_FALSE(book.set(other, "a:1", Source::first_group));
+  EXPECT_EQ(book.set(other, "b:1", Source::first_group), other);
 }
 
 TEST(PeerFailureLog, WritesOncePer10SecondsForEachPeerAndReason) {

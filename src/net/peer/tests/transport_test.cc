@@ -113,7 +113,7 @@ TEST_P(PeerTransport, RespondsToTheAnnouncedAddress) {
 TEST_P(PeerTransport, ARestartedNodeIsReachableAsSoonAsItConnects) {
   one.start();
   one.learn_address_of(two);
-  ASSERT_TRUE(send_until_failures(6));  // the reconnect delay is now 1 s
+  ASSERT_TRUE(send_until_failures(6));  // the reconnect delay is now at its maximum
   two.start();
   two.learn_address_of(one);
   ASSERT_TRUE(two.transport->send(one.id(), Channel::log, "I am back"));
@@ -181,7 +181,7 @@ TEST_P(PeerTransport, AnOversizedMessageClosesTheConnection) {
   EXPECT_EQ(two.received().size(), 1u);
 }
 
-TEST_P(PeerTransport, StopWritesWhatIsQueuedAndFreesThePort) {
+TEST_P(PeerTransport, StopWritesWhatIsQueued) {
   start_pair(one, two);
   ASSERT_TRUE(send("first"));
   ASSERT_TRUE(two.wait_for_messages(1));
@@ -190,7 +190,6 @@ TEST_P(PeerTransport, StopWritesWhatIsQueuedAndFreesThePort) {
   one.transport->stop();
   EXPECT_FALSE(send("late"));
   EXPECT_TRUE(two.wait_for_messages(101));
-  EXPECT_TRUE(listen_tcp(one.settings, Logger(null_log(), "peer")));
 }
 
 // A peer that has stopped reading triggers the same kernel timeout as a link that drops all packets.
