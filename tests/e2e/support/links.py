@@ -3,6 +3,7 @@
 All nodes have the same peer list, so one proxy stands at each listed address. It finds the sender of a connection by
 the process that owns the socket, which also works under TLS."""
 
+import collections
 import contextlib
 import dataclasses
 import os
@@ -67,10 +68,12 @@ class Links:
         """`pids()` returns the process id of each running node."""
         self.pids = pids
         self.changed = threading.Condition()
+        self.counting = threading.Lock()  # not `changed`, which is held during the slow search for a sender
         self.cuts: set[Link] = set()
         self.listeners: list[socket.socket] = []
         self.connections: set[Connection] = set()
         self.owners: dict[str, int] = {}  # the node of each open file, at the last scan
+        self.delivered_bytes: collections.Counter[int] = collections.Counter()  # by receiving node
 
     def add_proxy(self, node: int, port: int, target_port: int) -> None:
         listener = socket.create_server(("127.0.0.1", port), backlog=128)
@@ -144,4 +147,7 @@ class Links:
                 if not data:
                     break
                 target.sendall(data)
+                if target is connection.server:
+                    with self.counting:
+                        self.delivered_bytes[connection.receiver] += len(data)
         shut_down(source, target)

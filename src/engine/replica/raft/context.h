@@ -24,6 +24,7 @@ struct RaftContext {
   // On the leader, true while a voter's disk usage is above its limit. Fewer log entries are then kept for
   // learners that lag; see PeerTracker::purge_floor().
   bool voter_lacks_space = false;
+  bool lacks_space = false;  // true while this node's disk usage is above its limit
   // Decides when old log entries that only lagging Raft learners still need are dropped, so that they do not
   // fill this node's disk.
   LearnerHold learner_hold{};

@@ -13,6 +13,7 @@ void Fitness::tick() {
 
   context.learner_hold.measure(parts_.room_pct(), context.consensus->status().commit);
   Trouble trouble = parts_.owner_trouble();
+  context.lacks_space = trouble.volume_full;
   std::string_view reason =
       trouble.faulty ? "this node waits for a checkpoint" : "this node's volume is full";
   if (parts_.log.unreadable() || !parts_.logs.damaged_files().empty()) {

@@ -60,11 +60,13 @@ class FakeStorage final : public SnapshotStorage {
   Status verify(const std::string&, Position position) override {
     EXPECT_EQ(position.index, kSnapshotIndex);
     EXPECT_EQ(position.term, kSnapshotTerm);
+    if (on_verify) on_verify();
     return error ? Status(*error) : Status();
   }
 
   Files contents;
   std::optional<Error> error;
+  std::function<void()> on_verify;
 
  private:
   disk::Disk& disk_;
@@ -91,10 +93,17 @@ class SnapshotPair {
     executor.run_ready();
     return offer.value();
   }
+  // Plays the part of SnapshotOffers: resumes a stalled download, and gives it up after a minute.
   Status fetch(const SnapshotOffer& offer) {
     std::optional<Status> status;
     receiver.snapshots->fetch(kSender, offer, [&](Status result) { status = result; });
-    executor.run_until([&] { return status.has_value(); });
+    const auto stall = [this] { return receiver.snapshots->stall(); };
+    executor.run_until([&] { return status || stall(); });
+    while (!status) {
+      receiver.snapshots->resume();
+      if (stall() && stall()->silent_us > 60 * kSecond) receiver.snapshots->cancel("no data");
+      executor.run_for(kSecond / 10);
+    }
     return *status;
   }
   Status install() { return install_snapshot(receiver.disk, "/data", Logger(null_log(), "test")); }

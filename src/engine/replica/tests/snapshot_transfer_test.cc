@@ -104,15 +104,92 @@ TEST_F(SnapshotTransfer, CompletesOverASlowLink) {
   EXPECT_LT(chunks, 2 * 12u) << "fewer duplicates than chunks";
 }
 
-TEST_F(SnapshotTransfer, FailsWhenTheSenderFallsSilentAndSucceedsLater) {
-  const auto offer = prepare().value();
-  int chunks = 0;
-  network = [&](NodeId from, Bytes&) { return from == kSender && ++chunks > 3 ? Delay() : Delay(0); };
-  const std::int64_t started = clock.mono_us();
-  expect_failure(fetch(offer), Errc::unavailable);
-  EXPECT_LT(clock.mono_us() - started, 20 * kSecond);
-  network = [](NodeId, Bytes&) { return 0; };
+// The link from the sender fails after three chunks, and the download has stalled.
+class StalledTransfer : public SnapshotTransfer {
+ protected:
+  StalledTransfer() {
+    network = [this](NodeId from, Bytes& message) -> Delay {
+      if (from == kReceiver) {
+        requested.push_back(decode_snapshot_message(message)->chunk_number);
+        return 0;
+      }
+      return link_works || ++chunks_sent_ <= 3 ? Delay(0) : Delay();
+    };
+    receiver.snapshots->fetch(kSender, offer, [this](Status result) { status = result; });
+    executor.run_until([this] { return receiver.snapshots->stall().has_value(); });
+    requested.clear();
+  }
+
+  const SnapshotOffer offer = prepare().value();
+  std::optional<Status> status;
+  std::vector<std::uint64_t> requested;
+  bool link_works = false;
+
+ private:
+  int chunks_sent_ = 0;
+};
+
+TEST_F(StalledTransfer, WaitsWithoutAskingAndReportsForHowLong) {
+  EXPECT_EQ(receiver.snapshots->stall()->silent_us, 5 * kSecond);
+
+  executor.run_for(3'600 * kSecond);
+  EXPECT_FALSE(status);
+  EXPECT_TRUE(requested.empty());
+  EXPECT_EQ(receiver.snapshots->stall().value().silent_us, 3'605 * kSecond);
+
+  std::uint64_t bytes_on_disk = 0;
+  for (const auto& [path, bytes] : files_in(receiver.disk, {"snapshots/"})) bytes_on_disk += bytes.size();
+  EXPECT_GT(bytes_on_disk, kChunkBytesMax);
+  EXPECT_EQ(receiver.snapshots->stall().value().written_bytes, bytes_on_disk);
+}
+
+TEST_F(StalledTransfer, ResumesAtTheFirstChunkThatItLacks) {
+  executor.run_for(300 * kSecond);
+  link_works = true;
+  receiver.snapshots->resume();
+  executor.run_for(kSecond / 4);
+  EXPECT_FALSE(receiver.snapshots->stall());
+
+  executor.run_for(2 * kSecond);
+  ASSERT_TRUE(status.value());
+  EXPECT_EQ(std::ranges::min(requested), 3U);
+  expect_installed();
+}
+
+TEST_F(StalledTransfer, AsksAtMostEveryFourSecondsHoweverOftenItIsResumed) {
+  for (int heartbeat = 0; heartbeat < 200; ++heartbeat) {
+    receiver.snapshots->resume();
+    executor.run_for(kSecond / 10);
+  }
+  EXPECT_EQ(requested, std::vector<std::uint64_t>(5, 3));
+}
+
+TEST_F(StalledTransfer, CancelRemovesTheFilesAndAllowsAnotherFetch) {
+  receiver.snapshots->cancel("given up");
+  executor.run_ready();
+  expect_failure(status.value(), Errc::unavailable);
+  EXPECT_EQ(status->error().what, "given up");
+  EXPECT_FALSE(receiver.snapshots->stall());
+
+  link_works = true;
   ASSERT_TRUE(fetch(offer));
+  expect_installed();
+}
+
+TEST_F(StalledTransfer, EndsWhenItResumesAfterTheSnapshotWasReleased) {
+  sender.snapshots->release(kReceiver);
+  link_works = true;
+  receiver.snapshots->resume();
+  executor.run_for(4 * kSecond);
+  expect_failure(status.value(), Errc::not_found);
+  EXPECT_FALSE(receiver.snapshots->stall());
+}
+
+// The decision to cancel is made on another thread, so it can arrive while the files are being synced.
+TEST_F(SnapshotTransfer, CancelSparesASnapshotThatHasArrivedWhole) {
+  receiver.storage.on_verify = [this] { receiver.snapshots->cancel("too late"); };
+  ASSERT_TRUE(fetch(prepare().value()));
+  executor.run_ready();
   expect_installed();
 }
 

@@ -1,10 +1,15 @@
 // Decides when snapshots are made, offered and loaded. The class Snapshots transfers their bytes; snapshots.h
 // describes the whole procedure.
+//
+// When a link fails during a transfer, both ends keep their files for patience_us(), so that the transfer can
+// resume. Neither can tell the other that it gives up, so each has its own timer. Both give up sooner once
+// another node leads, because that node offers a snapshot of its own.
 #pragma once
 
 #include <functional>
 #include <map>
 #include <optional>
+#include <string>
 
 #include "replica/raft/context.h"
 
@@ -32,16 +37,20 @@ class SnapshotOffers {
   // Records that the member `from` has requested a chunk of its snapshot.
   void on_progress(NodeId from);
   void on_failed(NodeId from, const SnapshotFailed& failed);
-  // Prepares the snapshots that were asked for, and releases those that are no longer needed.
+  // Prepares the snapshots that were asked for, and releases those that are no longer needed. Gives up a
+  // stalled download that is not worth waiting for.
   void tick();
   // Returns the index up to which the Raft log may be dropped without losing entries that follow an offered
   // snapshot. A member is silent while it restarts to load its snapshot, and then needs those entries.
   EntryIndex purge_limit() const;
   std::uint64_t offered() const { return offered_; }
 
-  // On a follower, starts to download the snapshot that the leader offers, if this node needs it.
+  // On a follower, starts to download the snapshot that the leader offers, if this node needs it. A stalled
+  // download resumes if it is of that snapshot, and otherwise makes way for it.
   void on_offer(NodeId from, const SnapshotOffer& offer);
-  bool loading() const { return loading_; }
+  bool loading() const { return download_.has_value(); }
+  // Returns a text for the operator while the download is stalled.
+  std::optional<std::string> describe_stall() const;
 
  private:
   struct Target {
@@ -51,6 +60,7 @@ class SnapshotOffers {
     std::int64_t retry_us = 0;
     int failures = 0;
     bool preparing = false;
+    bool fetching = false;  // the member has requested a chunk of `offer`
     // True if no voter was short of disk space when the snapshot was begun. A learner's snapshot is then
     // dropped if a voter runs short later.
     bool begun_with_space = false;
@@ -59,20 +69,33 @@ class SnapshotOffers {
     std::uint64_t directory_id = 0;
     std::optional<SnapshotOffer> offer;
   };
+  struct Download {
+    NodeId from;
+    SnapshotOffer offer;
+    bool superseded = false;  // it was cancelled because it is of no use any more, not because it failed
+  };
+  std::int64_t hold_us() const;
+  std::int64_t patience_us() const;
+  bool leader_is_other_than(NodeId node) const;
+
   void retry_later(Target& target);
   bool obsolete(NodeId to, const Target& target) const;
   bool takes_too_much_room(NodeId to, const Target& target) const;
   void prepare(NodeId to);
   void on_prepared(NodeId to, const Result<SnapshotOffer>& offer);
+
   bool needs(const SnapshotOffer& offer) const;
-  void on_fetched(NodeId from, const SnapshotOffer& offer, const Status& status);
+  void on_offer_while_stalled(NodeId from, const SnapshotOffer& offer);
+  void check_stalled_download();
+  void supersede_download(std::string reason);
+  void on_fetched(const Status& status);
 
   RaftContext& context_;
   Snapshots& snapshots_;
   const Events events_;
   std::map<NodeId, Target> targets_;
   std::uint64_t offered_ = 0;
-  bool loading_ = false;
+  std::optional<Download> download_;
   std::int64_t next_fetch_us_ = 0;
 };
 

@@ -137,7 +137,7 @@ void SnapshotSender::on_request(NodeId from, std::uint64_t snapshot_id, std::uin
 }
 
 // The receiving side of snapshots: requests the chunks, writes them to a temporary directory, and has the
-// result verified. Use it on the executor of `parts`, which must outlive it.
+// result verified. Use it on the executor of `parts`, which must outlive it; only stall() is thread-safe.
 class SnapshotReceiver {
  public:
   using Done = UniqueFunction<void(Result<StagedSnapshot>)>;
@@ -146,6 +146,11 @@ class SnapshotReceiver {
 
   // Downloads and verifies the snapshot that `from` has offered; see Snapshots::fetch().
   void fetch(NodeId from, const SnapshotOffer& offer, Done done);
+
+  // See the methods of Snapshots with the same names.
+  std::optional<Snapshots::Stall> stall() const;
+  void resume();
+  void cancel(std::string reason);
 
   // Handles the sender's response to a request for a snapshot chunk. Ignores responses that do not belong to
   // the running download.
@@ -160,11 +165,13 @@ class SnapshotReceiver {
     std::optional<StagingWriter> writer;   // writes the received chunks; set while more are expected
     std::uint64_t next_chunk = 0;          // the next chunk of the snapshot to write
     std::map<std::uint64_t, Chunk> early;  // chunks that overtook `next_chunk`, by chunk number
+    std::uint64_t written_bytes = 0;
     // The download's timeouts count timer ticks instead of elapsed time, so that a slow local disk is not
     // mistaken for a silent sender.
     std::uint32_t idle_ticks = 0;    // ticks since a new chunk last arrived
     std::uint32_t waited_ticks = 0;  // ticks since a chunk last arrived or a request was repeated
     std::uint32_t retry_ticks = 0;   // ticks to wait before the request for a chunk is repeated
+    bool sender_heard = false;       // resume() was called since a request was last repeated
     // When the download's rate limit lets the most recently scheduled chunk request be sent. Monotonic time.
     std::int64_t paced_until_us = 0;
     Done done;
@@ -175,6 +182,9 @@ class SnapshotReceiver {
   void request_paced(std::uint64_t chunk_number, const Chunk& received);
   void schedule_tick();
   void tick();
+  std::optional<Snapshots::Stall> exchange_stall(std::optional<Snapshots::Stall> stall);
+  void report_stall();
+  void report_progress();
   void on_chunk(std::uint64_t number, Chunk&& chunk);
   Status write_chunk(const Chunk& chunk);
   void verify();
@@ -184,11 +194,13 @@ class SnapshotReceiver {
 
   Snapshots::Parts& parts_;
   std::unique_ptr<Fetch> fetch_;  // the running download of a snapshot; null if there is none
+  mutable Mutex mutex_;
+  std::optional<Snapshots::Stall> stall_ GUARDED_BY(mutex_);
 };
 
 constexpr std::int64_t kFetchTickUs = 250'000;
 constexpr std::uint32_t kFetchRetryTicksMin = 2, kFetchRetryTicksMax = 16;
-constexpr std::uint32_t kFetchIdleTicksMax = 60;
+constexpr std::uint32_t kFetchStallTicks = 20;
 
 void SnapshotReceiver::fetch(NodeId from, const SnapshotOffer& offer, Done done) {
   if (fetch_) return done(Error{Errc::busy, "another snapshot is being fetched"});
@@ -240,17 +252,49 @@ void SnapshotReceiver::schedule_tick() {
 
 void SnapshotReceiver::tick() {
   if (parts_.executor.clock().mono_us() < fetch_->paced_until_us) return schedule_tick();
-  if (++fetch_->idle_ticks > kFetchIdleTicksMax)
-    return fail({Errc::unavailable, fmt::format("node {} sent no snapshot data for {} s", fetch_->from.value,
-                                                kFetchIdleTicksMax * kFetchTickUs / 1'000'000)});
+  const bool stalled = ++fetch_->idle_ticks >= kFetchStallTicks;
+  if (stalled) report_stall();
+
   // The missing chunk may only be late, and duplicates would congest a slow link. So repeat only one request,
   // and double the wait before the next repeat.
-  if (++fetch_->waited_ticks >= fetch_->retry_ticks) {
+  if (++fetch_->waited_ticks >= fetch_->retry_ticks && (!stalled || fetch_->sender_heard)) {
     request(fetch_->next_chunk);
+    fetch_->sender_heard = false;
     fetch_->waited_ticks = 0;
     fetch_->retry_ticks = std::min(2 * fetch_->retry_ticks, kFetchRetryTicksMax);
   }
   schedule_tick();
+}
+
+std::optional<Snapshots::Stall> SnapshotReceiver::stall() const {
+  const MutexLock guard(mutex_);
+  return stall_;
+}
+
+std::optional<Snapshots::Stall> SnapshotReceiver::exchange_stall(std::optional<Snapshots::Stall> stall) {
+  const MutexLock guard(mutex_);
+  return std::exchange(stall_, stall);
+}
+
+void SnapshotReceiver::report_stall() {
+  const Snapshots::Stall stall{.silent_us = fetch_->idle_ticks * kFetchTickUs,
+                               .written_bytes = fetch_->written_bytes};
+  if (exchange_stall(stall)) return;
+  parts_.log.warn("snapshot_stalled", {{"from", fetch_->from.value}, {"written_bytes", stall.written_bytes}});
+}
+
+void SnapshotReceiver::report_progress() {
+  fetch_->idle_ticks = 0;
+  if (const auto ended = exchange_stall(std::nullopt))
+    parts_.log.info("snapshot_resumed", {{"from", fetch_->from.value}, {"ms", ended->silent_us / 1000}});
+}
+
+void SnapshotReceiver::resume() {
+  if (fetch_) fetch_->sender_heard = true;
+}
+
+void SnapshotReceiver::cancel(std::string reason) {
+  if (fetch_ && fetch_->writer) fail({Errc::unavailable, std::move(reason)});
 }
 
 void SnapshotReceiver::on_response(NodeId from, SnapshotMessage message) {
@@ -270,7 +314,7 @@ void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
   if (number < fetch.next_chunk || number >= fetch.next_chunk + parts_.bounds.chunks_in_flight) return;
   if (!fetch.early.try_emplace(number, std::move(chunk)).second) return;
   if (prompt) fetch.retry_ticks = kFetchRetryTicksMin;
-  fetch.idle_ticks = 0;
+  report_progress();
 
   while (auto next = fetch.early.extract(fetch.next_chunk)) {
     if (auto written = write_chunk(next.mapped()); !written) return fail(std::move(written).error());
@@ -280,8 +324,10 @@ void SnapshotReceiver::on_chunk(std::uint64_t number, Chunk&& chunk) {
 }
 
 Status SnapshotReceiver::write_chunk(const Chunk& chunk) {
-  for (const FilePiece& piece : chunk.pieces)
+  for (const FilePiece& piece : chunk.pieces) {
     if (auto written = fetch_->writer->write(piece); !written) return written;
+    fetch_->written_bytes += piece.bytes.size();
+  }
   return chunk.last ? fetch_->writer->finish() : Status();
 }
 
@@ -323,6 +369,7 @@ void SnapshotReceiver::finish(Status status) {
 
 void SnapshotReceiver::fail(Error error) {
   fetch_->writer.reset();
+  exchange_stall(std::nullopt);
   remove_snapshot(parts_, fetch_->directory, [this, cause = std::move(error)] {
     const auto fetch = std::move(fetch_);
     fetch->done(cause);
@@ -354,6 +401,16 @@ class SnapshotsImpl final : public Snapshots {
     parts_.executor.post([this, from, offer, then = std::move(keep)]() mutable {
       receiver_.fetch(from, offer, std::move(then));
     });
+  }
+
+  std::optional<Stall> stall() const override { return receiver_.stall(); }
+
+  void resume() override {
+    parts_.executor.post([this] { receiver_.resume(); });
+  }
+
+  void cancel(std::string reason) override {
+    parts_.executor.post([this, reason = std::move(reason)] { receiver_.cancel(reason); });
   }
 
   // Writes the file snapshot.pending, which makes the next start install the downloaded snapshot. `staged_`

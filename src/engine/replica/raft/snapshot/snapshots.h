@@ -16,6 +16,11 @@
 // snapshot.pending is gone. The receiver asks for each chunk by number and repeats lost requests, so the
 // sender keeps no state of a transfer.
 //
+// A download outlasts a failed link. When no chunk arrives it stalls: it keeps its files, and stops asking,
+// because the network may only be holding the requests back, and each would cost a chunk later. The leader
+// repeats its offer whenever the member responds, so the next offer of the same snapshot resumes the
+// download.
+//
 // Replacing the log must not take back an acknowledgment. The receiver therefore ignores a snapshot whose
 // last entry its log already has, checks that again after the transfer, and halts before it activates. If it
 // kept running, it could acknowledge an entry that the installation then removes, and that the leader has
@@ -91,9 +96,20 @@ class Snapshots {
   virtual void release(NodeId to) = 0;
 
   // Downloads and verifies a snapshot, one at a time. It is durable on success. After an error nothing of it
-  // remains. Errors: busy (another is running), corrupt, full, not_found (released), unavailable (the sender
-  // stopped responding).
+  // remains. There is no timeout: a stalled download waits for resume() or cancel(). Errors: busy (another is
+  // running), corrupt, full, not_found (released), unavailable (cancelled, or a disk failed).
   virtual void fetch(NodeId from, SnapshotOffer offer, UniqueFunction<void(Status)> done) = 0;
+  struct Stall {
+    std::int64_t silent_us = 0;  // how long the download has waited for a new chunk
+    std::uint64_t written_bytes = 0;
+  };
+  // Returns nullopt unless a download is running and has received no new chunk for 5 s.
+  virtual std::optional<Stall> stall() const = 0;
+  // Lets a stalled download ask once more for its next chunk. Call it whenever the sender shows that it can
+  // be reached; the requests stay at least 4 s apart.
+  virtual void resume() = 0;
+  // Makes fetch() fail with `reason`. Has no effect once all chunks have arrived.
+  virtual void cancel(std::string reason) = 0;
   // After a successful fetch(), makes the next start install the snapshot. Durable on return. Errors:
   // not_found (no snapshot has been downloaded). After any other error the next start may still install it,
   // so the node must stop.
