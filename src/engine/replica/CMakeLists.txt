@@ -1,5 +1,12 @@
 queen_add_module(replica
   cluster.cc
+  histories/aside.cc
+  histories/checked_json.cc
+  histories/histories.cc
+  histories/history_service.cc
+  histories/history_store.cc
+  histories/recovery_plan.cc
+  join.cc
   local/local_replicator.cc
   log_writer.cc
   membership.cc
@@ -46,12 +53,15 @@ if(BUILD_TESTING)
     tests/consensus_cluster_test.cc
     tests/consensus_random_test.cc
     tests/consensus_test.cc
+    tests/histories_test.cc
+    tests/history_store_test.cc
     tests/local_replicator_test.cc
     tests/member_lag_test.cc
     tests/peer_message_test.cc
     tests/peer_tracker_test.cc
     tests/preferred_leader_test.cc
     tests/raft_recovery_test.cc
+    tests/recovery_plan_test.cc
     tests/state_files_test.cc
     tests/snapshot_format_test.cc
     tests/snapshot_install_test.cc

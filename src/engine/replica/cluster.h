@@ -31,27 +31,33 @@ struct MemberProgress {
   // The age of the oldest committed entry that the member lacks, or 0. The leader does not send this field;
   // each node computes it with MemberLag.
   std::int64_t lag_us = 0;
+  // The member has not loaded its first snapshot, or has lost its data, so `lag_us` understates what it
+  // lacks. MemberLag computes this too.
+  bool no_copy = false;
 };
 BOOST_DESCRIBE_STRUCT(MemberProgress, (), (id, matched, last_ack_us, live, other_directory))
 
 // Why a node cannot take part in its cluster.
 enum class Problem : std::uint8_t {
   none,
-  founding,         // the node waits for the rest of its peer list, to create a new cluster
-  joining,          // the node has no data, and waits to be added and to receive a snapshot
-  other_directory,  // the node is listed as a member, but has lost data that it acknowledged
-  removed,          // the node is no longer a member of the cluster
-  other_cluster,    // the node's peers have other cluster settings, or were recovered by force without it
-  unreachable,      // the node has received nothing from the other members since it started
-  log_in_doubt,     // there is no leader, and a voter may have lost the end of its log
-  disk_stalled,     // the node's disk does not complete writes
-  disk_full,        // the node has no disk space for the snapshot that it needs
-  no_leader,        // for too long, the node has not heard from a leader that has a majority
-  behind,           // the node has not applied the entries that the leader has committed
-  stopped,          // the node has stopped after a failure
+  founding,          // the node waits for the rest of its peer list, to create a new cluster
+  joining,           // the node has no data, and waits to be added and to receive a snapshot
+  other_directory,   // the node is listed as a member, but has lost data that it acknowledged
+  removed,           // the node is no longer a member of the cluster
+  other_cluster,     // the node's peers have other cluster settings, or are of another history
+  two_histories,     // the group has several histories, and an operator has to choose one
+  unreachable,       // the node has received nothing from the other members since it started
+  log_in_doubt,      // there is no leader, and a voter may have lost the end of its log
+  disk_stalled,      // the node's disk does not complete writes
+  disk_full,         // the node has no disk space for the snapshot that it needs
+  snapshot_stalled,  // the download of the node's snapshot receives no data
+  no_leader,         // for too long, the node has not heard from a leader that has a majority
+  behind,            // the node has not applied the entries that the leader has committed
+  stopped,           // the node has stopped after a failure
 };
-BOOST_DESCRIBE_ENUM(Problem, none, founding, joining, other_directory, removed, other_cluster, unreachable,
-                    log_in_doubt, disk_stalled, disk_full, no_leader, behind, stopped)
+BOOST_DESCRIBE_ENUM(Problem, none, founding, joining, other_directory, removed, other_cluster, two_histories,
+                    unreachable, log_in_doubt, disk_stalled, disk_full, snapshot_stalled, no_leader, behind,
+                    stopped)
 std::string_view name_of(Problem problem);
 
 struct ClusterStatus {
@@ -85,14 +91,23 @@ inline std::uint64_t entries_behind(const ClusterStatus& status, const MemberPro
 }
 
 struct MemberChange {
-  enum class Kind : std::uint8_t { add_learner, promote, set_voters, remove };
+  static constexpr std::size_t kOriginalFields = 5;
+  enum class Kind : std::uint8_t { add_learner, promote, set_voters, remove, join, demote };
   Kind kind = Kind::add_learner;
-  std::vector<NodeId> ids;                 // the nodes to change; exactly one for add_learner and remove
-  std::string raft_address, http_address;  // the new node's addresses; used only for add_learner
+  std::vector<NodeId> ids;  // the nodes to change; exactly one for add_learner, remove and demote
+  std::string raft_address, http_address;  // the new node's addresses; for add_learner and join
   bool force = false;                      // promote a learner although it is behind
+
+  // The remaining fields are for `join`, which adds a learner like add_learner. The node is not asked for
+  // these facts, because it cannot listen before it has its id. If `ids` is empty, it gets an unused one.
+  std::uint64_t directory_id = 0;
+  std::uint32_t data_version_max = 0;
+  bool should_vote = false;
 };
-BOOST_DESCRIBE_ENUM(MemberChange::Kind, add_learner, promote, set_voters, remove)
-BOOST_DESCRIBE_STRUCT(MemberChange, (), (kind, ids, raft_address, http_address, force))
+BOOST_DESCRIBE_ENUM(MemberChange::Kind, add_learner, promote, set_voters, remove, join, demote)
+BOOST_DESCRIBE_STRUCT(MemberChange, (),
+                      (kind, ids, raft_address, http_address, force, directory_id, data_version_max,
+                       should_vote))
 struct MemberChangeResult {
   // `none` on success. Otherwise in_flight, no_quorum, last_voter, learner_behind, learner_unreachable,
   // already_voter, address_mismatch, not_a_member, version, bad_request, retry (no leader; nothing was done)

@@ -16,6 +16,9 @@ struct MembershipFormat {
     io(membership.index, membership.cluster_id, membership.data_version);
     io.template sized<std::uint8_t>(membership.members);
     if (membership.data_version >= machine::kKafkaStorageVersion) io(membership.marker);
+    if (membership.data_version < machine::kHistoriesVersion) return;
+    io(membership.highest_id);
+    for (auto& member : membership.members) io(member.should_vote);
   }
   static void layout(auto& io, wire::Is<Member> auto& member) {
     io(member.id, member.voter, member.directory_id);
@@ -48,6 +51,10 @@ bool Membership::is_voter(NodeId id) const {
 
 std::size_t Membership::voters() const {
   return static_cast<std::size_t>(std::ranges::count(members, true, &Member::voter));
+}
+
+NodeId Membership::last_used_id() const {
+  return members.empty() ? highest_id : std::max(highest_id, members.back().id);
 }
 
 Bytes encode_membership(const Membership& membership) {

@@ -21,13 +21,15 @@ struct Member {
   std::string raft_address, http_address;  // host:port
   // The random id of the member's data directory. A node that reports a different id has lost its data.
   std::uint64_t directory_id = 0;
+  // Set on a learner that the leader is to promote by itself. Needs machine::kHistoriesVersion.
+  bool should_vote = false;
   bool operator==(const Member&) const = default;
 };
 
 struct Membership {
   // The index of the log entry that set this membership; 0 if this node has no membership yet.
   EntryIndex index;
-  // A number that identifies the cluster. It is chosen when the cluster is created or recovered by force.
+  // A number that identifies the cluster. Founding, a recovery and a restore each choose a new one.
   std::uint64_t cluster_id = 0;
   // The highest version of the data format that log entries may use. Every member can read it.
   std::uint32_t data_version = 0;
@@ -37,12 +39,17 @@ struct Membership {
   // kKafkaStorageVersion. Never show it to a client. The same goes for the ids of the members' data
   // directories, from which the first members derive it.
   std::uint64_t marker = 0;
+  // At least the id of every former member, so that a node that joins gets an unused one. Needs
+  // machine::kHistoriesVersion.
+  NodeId highest_id{};
   bool operator==(const Membership&) const = default;
 
   // Returns null if `id` is not a member.
   const Member* find(NodeId id) const;
   bool is_voter(NodeId id) const;
   std::size_t voters() const;
+  // Returns the highest id of a current or former member.
+  NodeId last_used_id() const;
 };
 
 Bytes encode_membership(const Membership& membership);

@@ -12,6 +12,7 @@
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
 #include "machine/model/tenant_rows.h"
+#include "replica/histories/history_store.h"
 #include "replica/raft/apply_skip.h"
 #include "replica/raft/discard.h"
 #include "replica/raft/snapshot/snapshots.h"
@@ -300,9 +301,9 @@ Status open_and_skip(const replica::RaftDirectory& directory, OpenedStorage& ope
   }
 }
 
-// Does what must precede the loading of the checkpoint. A cluster member installs a snapshot that it has
-// received, or discards its data if the operator asks for that. A single node removes the snapshots that
-// unfinished backups have left.
+// Does what must precede the loading of the checkpoint. A cluster member sets aside a copy that a recovery
+// has displaced, installs a snapshot that it has received, or discards its data to make room for one. A
+// single node removes the snapshots that unfinished backups have left.
 Status prepare_directory(const Settings& settings, disk::Disk& disk, Random* random, const Logger& log) {
   if (!settings.raft) {
     if (auto owned = check_owner(settings.directory, disk); !owned) return owned;
@@ -310,6 +311,16 @@ Status prepare_directory(const Settings& settings, disk::Disk& disk, Random* ran
     return {};
   }
 
+  if (replica::HistoryStore* histories = settings.raft->histories) {
+    Status done = histories->prepare_boot(settings.raft->group, settings.directory);
+    // lock_directory() has created store/, which moves with a copy that is set aside.
+    const std::string store = settings.directory + "/store";
+    if (done && !disk.exists(store).value_or(false)) {
+      done = disk.make_dirs(store);
+      if (done) done = disk.sync_dir(settings.directory);
+    }
+    if (!done) return done;
+  }
   Status installed = replica::install_snapshot(disk, settings.directory, log, settings.crash_points);
   if (!installed) return installed;
   return replica::discard_if_requested({disk, settings.directory, *settings.raft, log}, *random);

@@ -5,6 +5,7 @@
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
 #include "query/store_scan.h"
+#include "replica/histories/history_store.h"
 #include "replica/raft/recovery.h"
 #include "replica/raft/snapshot/file_tree.h"
 #include "replica/raft/snapshot/snapshot_format.h"
@@ -25,6 +26,13 @@ bool only_members_have_files(const ReplicaContext& context) {
   if (!context.settings.only_members_have_files) return true;
   const EntryIndex membership = replica::checkpoint_membership(context.store.read()).index;
   return context.settings.only_members_have_files(membership);
+}
+
+// Returns whether this node has set aside a copy of this Raft group. Nothing is ever purged from such a copy,
+// so erasures wait until an operator has discarded it.
+bool has_aside_copy(const ReplicaContext& context) {
+  const auto& raft = context.settings.raft;
+  return raft && raft->histories != nullptr && raft->histories->has_aside_copy(raft->group);
 }
 
 // Syncs every directory from which files with erased bytes may have been removed. Files are removed without a
@@ -160,7 +168,7 @@ Task<void> Eraser::report(Job& job) {
       machine::FlagCommand set{flag, store::encode_i64_row(static_cast<std::int64_t>(value))};
       commands.push_back(internal_command(std::move(set), context_.clock, context_.random));
     };
-    update(query::purged_through_flag(status.self.value), *purged_);
+    update(query::purged_through_flag(status.self.value), has_aside_copy(context_) ? 0 : *purged_);
     if (const replica::Member* self = status.membership.find(status.self)) {
       update(query::purged_directory_flag(self->id.value), self->directory_id);
       // The node reports two values, in one command each: the log index up to which erased data is gone from

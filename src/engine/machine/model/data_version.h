@@ -11,7 +11,7 @@ namespace queen::machine {
 // backups from kDataVersionMin, which is that of release 0.1, to kDataVersion. A log entry is marked with the
 // lowest version that can represent its effects, so an entry may have a version below kDataVersionMin.
 inline constexpr std::uint32_t kDataVersionMin = 12;
-inline constexpr std::uint32_t kDataVersion = 18;
+inline constexpr std::uint32_t kDataVersion = 19;
 
 // Each constant below is the lowest data version (format version of the whole cluster) at which a feature may
 // be used.
@@ -60,6 +60,9 @@ inline constexpr std::uint32_t kLabelGrantsVersion = 17;
 // From this data version on, the columns of a table in the lake may be nested or automatic. An older node
 // could read neither its commit pointer nor its files.
 inline constexpr std::uint32_t kColumnTreesVersion = 18;
+// From this data version on, nodes record and merge the histories of their Raft groups, and a membership says
+// which learners are to vote and which node ids have been used. An older node would not stop for a recovery.
+inline constexpr std::uint32_t kHistoriesVersion = 19;
 
 // The advice that is appended to every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -13,8 +13,25 @@ namespace {
 
 constexpr std::int64_t kResignationUs = 3'000'000;
 
+constexpr const char* kTwoHistories =
+    "two_histories: this Raft group has several histories, each of which may have acknowledged writes that "
+    "the "
+    "others lack; keep all data, and choose one with queenctl cluster recover";
+
 std::uint32_t ticks_of(std::int64_t us) {
   return static_cast<std::uint32_t>(std::clamp<std::int64_t>(us / kTickUs, 1, 1'000'000));
+}
+
+// Returns the members of the membership `in_force`, whose voters elect the leader, and as learners those that
+// `latest` is about to add.
+std::vector<Member> possible_members(const Membership& in_force, const Membership& latest) {
+  std::vector<Member> members = in_force.members;
+  for (Member added : latest.members) {
+    if (in_force.find(added.id) != nullptr) continue;
+    added.voter = false;
+    members.insert(std::ranges::lower_bound(members, added.id, {}, &Member::id), std::move(added));
+  }
+  return members;
 }
 
 bool is_response(RaftMessage::Kind kind) {
@@ -148,6 +165,7 @@ void RaftReplica::tick_parts() {
 
   check_preferred_leader();
   check_resignation();
+  check_standby();
   change_runner_.tick();
   publish_status();
   change_requests_.tick(peers_.leader(), discovery_.newest_membership().index);
@@ -190,7 +208,10 @@ void RaftReplica::receive_for_other_directory(NodeId from, PeerMessage& message)
 void RaftReplica::dispatch(NodeId from, PeerMessage& message) {
   PeerMessage::Body& body = message.body;
   if (const auto* probe = std::get_if<Probe>(&body)) {
-    context_.links.send(from, ReplicaInfo{state_.directory_id, context_.membership(), probe->nonce});
+    context_.links.send(from, ReplicaInfo{.directory_id = state_.directory_id,
+                                          .membership = context_.membership(),
+                                          .responds_to = probe->nonce,
+                                          .known_history = discovery_.known_history()});
   } else if (const auto* info = std::get_if<ReplicaInfo>(&body)) {
     discovery_.on_info(from, *info, message.data_version_max);
     change_runner_.on_info(from, *info, message.data_version_max);
@@ -231,13 +252,12 @@ void RaftReplica::receive_raft(RaftMessage& message) {
   const Consensus::Received received = context_.consensus->receive(message);
   if (received == Consensus::Received::lost_entries) on_entries_lost();
   if (received == Consensus::Received::contradicted)
-    fail(
-        {Errc::corrupt,
-         fmt::format("node {} leads in term {} and contradicts an entry that was committed here (up to entry "
-                     "{}), so acknowledged writes exist only on this node; copy its directory, then empty it "
-                     "and start "
-                     "the node again, so that it copies the data from the other members",
-                     message.from.value, message.term, context_.consensus->status().commit.value)});
+    fail({Errc::corrupt,
+          fmt::format(
+              "node {} leads in term {} and contradicts an entry that was committed here (up to entry "
+              "{}), so acknowledged writes exist only on this node; move its directory away and keep it, "
+              "then start the node again, so that it copies the data from the other members",
+              message.from.value, message.term, context_.consensus->status().commit.value)});
 }
 
 // Called when this node lacks entries that it has acknowledged, which means that its data directory was
@@ -251,14 +271,80 @@ void RaftReplica::on_entries_lost() {
 
 // A node whose peer list names only itself founds a second cluster if it loses its directory while the other
 // members are down. When those members reach it again, it stops, so that two clusters do not both accept
-// writes.
+// writes. It gives way once they have a leader; see HistoryStore::on_leader_elsewhere().
 void RaftReplica::on_other_cluster(NodeId from, bool as_member) {
   discovery_.on_other_cluster(from);
   const Membership& membership = context_.membership();
   if (!as_member || membership.index.value != 1 || membership.members.size() != 1) return;
-  fail({Errc::conflict,
-        "other_cluster: this node has founded a cluster of its own, but another cluster lists it as "
-        "a member; remove it there, empty its directory and add it again with QUEEN_RAFT_JOIN=true"});
+  fail(
+      {Errc::conflict,
+       "other_cluster: this node has founded a cluster of its own, but another cluster lists it as a member; "
+       "it rejoins once that has a leader, and otherwise queenctl cluster recover chooses between them"});
+}
+
+ReplicaState RaftReplica::describe_replica() const {
+  const auto status = context_.consensus->status();
+  const Membership& latest = context_.consensus->last_membership();
+  ReplicaState out{.copy = {.history = HistoryId{latest.cluster_id},
+                            .last = {.term = context_.consensus->term_at(status.last), .index = status.last},
+                            .data_through_us = data_through_us_,
+                            .data_version = latest.data_version,
+                            .members = possible_members(context_.membership(), latest),
+                            .last_used_id = latest.last_used_id()},
+                   .damaged = !parts_.host.logs.damaged_files().empty()};
+  if (halted_) return out;
+
+  const auto view = peers_.view();
+  const bool has_quorum = view && view->view.quorum_age_us + view->age_us < 2 * context_.settings.election_us;
+  out.has_leader = has_quorum && peers_.leader() != NodeId{};
+  out.leads = has_quorum && status.leads;
+  out.votes = context_.membership().is_voter(context_.self()) && !has_other_directory() && !describe_doubts();
+  return out;
+}
+
+void RaftReplica::follow_histories() {
+  using enum HistoryStore::Verdict;
+  const RaftSettings& settings = context_.settings;
+  if (settings.histories == nullptr) return;
+
+  ReplicaState state = describe_replica();
+  const bool established = !settings.is_established || settings.is_established(state.copy.history.value);
+  const auto verdict =
+      settings.histories->observe(settings.group, std::move(state), HistoryStore::Established{established});
+
+  if (verdict == stop && !std::exchange(two_histories_, true)) {
+    fail({Errc::conflict, kTwoHistories});
+    publish_status();
+  }
+
+  // A replica that has stopped cannot run again, so it is reopened once its history is the only one left.
+  if (verdict == reopen || (verdict == run && two_histories_)) {
+    halt();
+    const Status prepared = settings.histories->prepare_reopening(settings.group, describe_replica().copy);
+    if (prepared) return settings.on_history_changed();
+    if (prepared.error().code == Errc::full) events_.on_volume_full();
+    events_.on_stopped({prepared.error().code, "a recovery cannot be recorded: " + prepared.error().what});
+  }
+  context_.thread.post_after(settings.heartbeat_us, [this] { follow_histories(); });
+}
+
+// A node may be made a standby after it has joined. It then asks the leader to take its vote, or its claim to
+// one. With placement the balancer does that.
+void RaftReplica::check_standby() {
+  const RaftSettings& settings = context_.settings;
+  const Member* self = context_.membership().find(context_.self());
+  if (!settings.standby || settings.placed || self == nullptr || !(self->voter || self->should_vote)) return;
+
+  // A node with a new disk needs time to hear that a recovery has promoted it.
+  const std::int64_t interval_us = 3 * settings.election_us;
+  if (peers_.leader() == NodeId{} || !standby_check_us_) standby_check_us_ = context_.now_us() + interval_us;
+  if (context_.now_us() < *standby_check_us_) return;
+  standby_check_us_.reset();
+
+  if (settings.histories == nullptr || settings.histories->is_promoted(self->id)) return;
+  const MemberChange demotion{
+      .kind = MemberChange::Kind::demote, .ids = {self->id}, .raft_address = "", .http_address = ""};
+  change_requests_.add(demotion, context_.now_us() + interval_us, [](const MemberChangeResult&) {});
 }
 
 void RaftReplica::on_unreachable(NodeId member) {
@@ -472,9 +558,13 @@ void RaftReplica::send_view() {
 // Returns the most important reason why this replica cannot take part in its cluster, with a text for the
 // operator.
 std::pair<Problem, std::string> RaftReplica::problem() const {
+  if (two_histories_) return {Problem::two_histories, kTwoHistories};
   if (no_space_ && no_space_->commit == context_.consensus->status().commit)
     return {Problem::disk_full, no_space_->text};
   auto found = discovery_.problem(state_.directory_id);
+  // A node that waits for a snapshot often lacks its data too, but the stall is what needs the operator.
+  if (auto stall = offers_.describe_stall(); stall && found.first != Problem::removed)
+    return {Problem::snapshot_stalled, std::move(*stall)};
   if (found.first != Problem::none) return found;
 
   if (fitness_.left_behind())
@@ -506,7 +596,7 @@ std::optional<std::string> RaftReplica::describe_doubts() const {
 
   std::string outlook =
       "if this lasts and no voter reports anything else, a majority has lost such writes: see "
-      "QUEEN_RAFT_FORCE_RECOVER";
+      "queenctl cluster recover";
   if (const EntryIndex lost = tail_repair_.lost(); lost.value != 0)
     outlook = fmt::format("no voter has an intact copy of entry {}; {}", lost.value, outlook);
   outlook = tail_repair_.progress().value_or(outlook);

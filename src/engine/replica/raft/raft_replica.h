@@ -29,6 +29,7 @@
 #include <functional>
 
 #include "base/mutex.h"
+#include "replica/histories/history_store.h"
 #include "replica/raft/fitness.h"
 #include "replica/raft/leadership.h"
 #include "replica/raft/log/raft_log.h"
@@ -60,6 +61,9 @@ class RaftReplica final : private ConsensusHost {
 
   // Runs the replica's periodic work. Call it once; it then reschedules itself every kTickUs.
   void tick();
+  // Reports the replica's copy to the node's HistoryStore, and stops or halts the replica if that says so.
+  // Call it once, before tick(); it then reschedules itself, even after the replica has halted.
+  void follow_histories();
   void receive(NodeId from, PeerMessage message);
   void on_unreachable(NodeId member);
   void on_snapshot_progress(NodeId member) {
@@ -98,6 +102,7 @@ class RaftReplica final : private ConsensusHost {
   bool save(const HardState& state) override;
   EntryPtr make_blank(EntryIndex index, std::uint64_t term) override;
   void write(std::uint64_t number, std::vector<EntryPtr> entries) override {
+    data_through_us_ = std::max(data_through_us_, entries.back()->now_us);
     tail_repair_.on_write({entries.back()->term, entries.back()->index.value});
     log_.write(number, std::move(entries));
   }
@@ -123,10 +128,12 @@ class RaftReplica final : private ConsensusHost {
   void install(const SnapshotOffer& offer);
   void make_space_for(const SnapshotOffer& offer);
   void fail(const Error& cause);
+  ReplicaState describe_replica() const;
 
   void tick_parts();
   void check_preferred_leader();
   void check_resignation();
+  void check_standby();
   void send_view();
   std::pair<Problem, std::string> problem() const;
   std::optional<std::string> describe_doubts() const;
@@ -153,7 +160,10 @@ class RaftReplica final : private ConsensusHost {
   std::optional<Membership> founding_;  // the membership of entry 1, while that entry is being written
   std::optional<Error> save_error_;
   bool flush_scheduled_ = false, halted_ = false;
+  bool two_histories_ = false;  // the replica has stopped because several histories are live
+  std::int64_t data_through_us_ = parts_.raft.recovered.data_through_us;  // the log time of the last entry
   std::int64_t next_view_us_ = 0;
+  std::optional<std::int64_t> standby_check_us_;
   struct NoSpace {
     // The Raft commit index at the time when a snapshot did not fit on the disk. The replica reports a full
     // disk until the commit index changes.

@@ -32,7 +32,10 @@ class RaftReplicator final : public Replicator, private Cluster {
   ~RaftReplicator() override { stop(); }
 
   void start() override {
-    thread_->post([this] { replica_.tick(); });
+    thread_->post([this] {
+      replica_.follow_histories();
+      replica_.tick();
+    });
     if (parts_.settings.transport == nullptr) return;
     snapshot_thread_->post([this] { repair_damaged_files(); });
     parts_.settings.transport->start(

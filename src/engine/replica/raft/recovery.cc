@@ -4,15 +4,24 @@
 
 #include <algorithm>
 
-#include "base/hash.h"
 #include "machine/apply/apply.h"
 #include "machine/model/control_entry.h"
+#include "replica/histories/history_store.h"
 #include "replica/raft/log/entries.h"
 #include "replica/raft/repair/tail_pool.h"
 #include "replica/raft/repair/tail_reader.h"
 
 namespace queen::replica {
 namespace {
+
+// The directory id of a member that has yet to say which it has. Real ids are odd.
+constexpr std::uint64_t kUnknownDirectory = 2;
+// How many terms a fork records. A copy that ends in an earlier one does not count as contained.
+constexpr std::size_t kForkTermsMax = 16;
+
+std::optional<RecoveryOrder> pending_order(const RaftSettings& settings) {
+  return settings.histories != nullptr ? settings.histories->pending_order(settings.group) : std::nullopt;
+}
 
 const Membership& latest_membership(const RecoveredLog& log) {
   return log.memberships.empty() ? log.membership : log.memberships.back();
@@ -37,9 +46,10 @@ Status read_checkpoint(const store::View& store, RecoveredLog& log) {
   return {};
 }
 
-Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View& store,
-                              qlog::QueueLogs& logs) {
+Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View& store, qlog::QueueLogs& logs,
+                              std::int64_t& data_through_us) {
   RecoveredLog log;
+  data_through_us = machine::safe_time_us(store);
   log.last = log.checkpoint = EntryIndex{logs.recovery().last_index - logs.recovery().entries_to_replay};
   if (auto read = read_checkpoint(store, log); !read) return std::move(read).error();
 
@@ -50,6 +60,7 @@ Result<RecoveredLog> read_log(const RaftDirectory& directory, const store::View&
     entry.entry = recovered.entry;
     if (auto described = describe(entry); !described) return described;
     note_entry(log, entry);
+    data_through_us = std::max(data_through_us, recovered.now_us);
     return {};
   });
   if (!read) return std::move(read).error();
@@ -99,6 +110,7 @@ Status check_recovered(const RaftDirectory& directory, const RecoveredLog& log) 
 }
 
 void warn_of_other_addresses(RaftDirectory& directory, const Membership& membership) {
+  if (directory.settings.group != 0) return;  // only group 0 decides the peer addresses
   for (const Peer& peer : directory.settings.peers) {
     const Member* member = membership.find(peer.id);
     if (member == nullptr || member->raft_address.empty() || member->raft_address == peer.raft_address)
@@ -109,30 +121,51 @@ void warn_of_other_addresses(RaftDirectory& directory, const Membership& members
   }
 }
 
-Error forced_recovery_refused(std::string_view why) {
-  return {Errc::invalid, fmt::format("QUEEN_RAFT_FORCE_RECOVER: {}", why)};
-}
+// Returns the first membership of the history that `order` begins, with this node as the only voter.
+//
+// The former members stay as learners. Those that still run are thus told that their history was given up;
+// otherwise they would go on serving it. They come back with empty directories, and are readmitted. With
+// placement, group 0 lists all nodes, so the other groups need no learners for that.
+Membership recovered_membership(const RaftSettings& settings, const RecoveryOrder& order,
+                                const RecoveredRaft& raft) {
+  const Membership& before = latest_membership(raft.log);
+  Membership next = before;
+  next.index = EntryIndex{raft.log.last.value + 1};
+  next.cluster_id = order.next.value;
+  if (!order.members.empty()) next.members = order.members;
+  const bool has_marks = next.data_version >= machine::kHistoriesVersion;
+  if (has_marks) next.highest_id = std::max({before.last_used_id(), next.last_used_id(), order.last_used_id});
 
-// Returns the membership of a forced recovery, with this node as the only voter. It has a new cluster id, so
-// that the messages of the former members are refused.
-Membership sole_voter_membership(const RaftSettings& settings, const SavedState& state,
-                                 const RecoveredLog& log) {
-  const Membership& before = latest_membership(log);
-  Member self{.id = settings.self,
-              .voter = true,
-              .raft_address = "",
-              .http_address = "",
-              .directory_id = state.directory_id};
-  if (const auto peer = std::ranges::find(settings.peers, settings.self, &Peer::id);
-      peer != settings.peers.end()) {
+  Member self = next.find(settings.self) != nullptr ? *next.find(settings.self) : Member();
+  self.id = settings.self;
+  self.voter = true;
+  self.should_vote = false;
+  self.directory_id = raft.state.directory_id;
+  if (const auto peer = std::ranges::find(settings.peers, self.id, &Peer::id); peer != settings.peers.end()) {
     self.raft_address = peer->raft_address;
     self.http_address = peer->http_address;
   }
 
-  Membership next{
-      EntryIndex{log.last.value + 1}, before.cluster_id, before.data_version, {self}, before.marker};
-  next.cluster_id = xxh3_64(encode_membership(next), state.hard.term) | 1;
+  const bool keeps_learners = !settings.placed || settings.group == 0;
+  std::erase_if(next.members, [&](const Member& member) { return member.id == self.id || !keeps_learners; });
+  for (Member& member : next.members) {
+    const bool votes_again =
+        member.voter || member.should_vote || std::ranges::count(order.promoted, member.id) > 0;
+    member.voter = false;
+    member.should_vote = votes_again && has_marks && !settings.placed;
+    member.directory_id = kUnknownDirectory;
+  }
+  next.members.insert(std::ranges::lower_bound(next.members, self.id, {}, &Member::id), self);
   return next;
+}
+
+Fork fork_at_end_of(const RecoveredLog& log) {
+  Fork fork{
+      .parent = HistoryId{latest_membership(log).cluster_id}, .last = log.last, .committed = log.checkpoint};
+  const std::size_t first = log.terms.size() - std::min(log.terms.size(), kForkTermsMax);
+  for (const TermRun& run : std::span(log.terms).subspan(first))
+    fork.terms.push_back({.term = run.term, .index = run.first});
+  return fork;
 }
 
 // Returns a text for the operator that says which entries are lost by forcing this node to be the only voter.
@@ -164,44 +197,53 @@ std::string describe_loss(const RaftDirectory& directory, const RecoveredRaft& r
          " that recovery has cut from its own log, which may have been acknowledged";
 }
 
-// Appends a membership entry that makes this node the only voter. state.json is saved first, and names that
-// entry as committed. After a crash in between, the log lacks the entry, so the node refuses to start unless
-// QUEEN_RAFT_FORCE_RECOVER is still set, and then repeats the recovery.
-Status force_recover(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueLogs& logs, Clock& clock) {
-  const NodeId self = directory.settings.self;
-  if (raft.log.last.value == 0) return forced_recovery_refused("this node has no data; use a node that has");
-  const Membership before = latest_membership(raft.log);
-  const bool in_force = before.index <= std::max(raft.log.checkpoint, raft.state.hard.membership_commit);
-  if (in_force && before.voters() == 1 && before.is_voter(self)) {
-    directory.log.warn("QUEEN_RAFT_FORCE_RECOVER: this node is already the only voter; unset it");
-    return {};
-  }
-
-  const std::string marker = force_recovered_path(directory.path);
-  const auto marked = directory.disk.exists(marker);
-  if (!marked) return marked.error();
-  if (*marked)
-    return forced_recovery_refused(fmt::format(
-        "already recovered, and the cluster has grown since; unset it, or move {} away to recover again",
-        marker));
-
+// Appends the first entry of the history that `order` begins. state.json is saved first, and names that entry
+// as committed. After a crash in between, the order is still pending, and the next start repeats these steps.
+Status begin_history(RaftDirectory& directory, const RecoveryOrder& order, RecoveredRaft& raft,
+                     qlog::QueueLogs& logs, Clock& clock) {
+  const RaftSettings& settings = directory.settings;
   const std::string loss = describe_loss(directory, raft);
-  raft.state.hard = {.term = raft.state.hard.term + 1,
-                     .vote = self,
-                     .membership_commit = EntryIndex{raft.log.last.value + 1}};
-  const auto entry = make_membership_entry(sole_voter_membership(directory.settings, raft.state, raft.log),
-                                           raft.state.hard.term, clock.wall_us());
+  const auto standby = settings.standby ? std::optional(settings.self) : std::nullopt;
+  if (auto saved = settings.histories->record_fork(settings.group, fork_at_end_of(raft.log), standby); !saved)
+    return saved;
+
+  const Membership membership = recovered_membership(settings, order, raft);
+  raft.state.hard = {
+      .term = raft.state.hard.term + 1, .vote = settings.self, .membership_commit = membership.index};
   if (auto saved = save_state(directory.disk, directory.path, raft.state); !saved) return saved;
 
-  const qlog::EntryToWrite record = entry->to_write({raft.log.terms.back().term, before.marker});
+  const auto entry = make_membership_entry(membership, raft.state.hard.term, clock.wall_us());
+  const qlog::EntryToWrite record = entry->to_write({raft.log.terms.back().term, membership.marker});
   const auto written = logs.write_group({&record, 1});
   if (!written) return written.error();
   if (auto synced = logs.sync(*written); !synced) return synced;
   note_entry(raft.log, *entry);
 
-  directory.log.error("QUEEN_RAFT_FORCE_RECOVER: UNSAFE RECOVERY",
-                      {{"index", entry->index.value}, {"reason", loss}});
-  return save_force_recovered(directory.disk, directory.path, raft.state, before);
+  directory.log.error("recovered_by_plan", {{"history", name_of(order.next)},
+                                            {"index", entry->index.value},
+                                            {"reason", "UNSAFE RECOVERY: " + loss}});
+  return {};
+}
+
+// Carries out the pending order, if there is one.
+Status finish_order(RaftDirectory& directory, RecoveredRaft& raft, qlog::QueueLogs& logs, Clock& clock) {
+  const auto order = pending_order(directory.settings);
+  if (!order) return {};
+
+  // Damage may have cut entries that the operator was told would be kept, and that another copy may have.
+  HistoryId history{latest_membership(raft.log).cluster_id};
+  const bool is_whole = !order->last || raft.log.last >= order->last->index;
+  const bool is_chosen = history != HistoryId{} && (order->is_offline() || order->parent == history);
+
+  if (history != order->next && is_chosen && is_whole) {
+    if (auto begun = begin_history(directory, *order, raft, logs, clock); !begun) return begun;
+    history = order->next;
+  } else if (history != order->next) {
+    directory.log.error(
+        "recovery_abandoned",
+        {{"reason", "the copy is not what the plan has chosen; run queenctl cluster recover again"}});
+  }
+  return directory.settings.histories->end_order(directory.settings.group, history);
 }
 
 }  // namespace
@@ -226,7 +268,10 @@ Result<SavedState> claim_directory(const RaftDirectory& directory, HasData has_d
                     "member that has lost the file, replace the node",
                     directory.path)};
 
-  const SavedState state{self, random.secret() | 1, {}};
+  const RaftSettings& settings = directory.settings;
+  const bool is_first = settings.first_directory_id != 0 && settings.histories != nullptr &&
+                        settings.histories->histories(settings.group).known.empty();
+  const SavedState state{self, is_first ? settings.first_directory_id : random.secret() | 1, {}};
   Status created = directory.disk.make_dirs(directory.path + "/raft");
   if (created) created = directory.disk.sync_dir(directory.path);
   if (created) created = save_state(directory.disk, directory.path, state);
@@ -249,13 +294,14 @@ qlog::Options member_log_options(const RaftDirectory& directory, SavedState& sta
   const Membership membership = checkpoint_membership(store);
   const RaftSettings& settings = directory.settings;
   const std::size_t voters = membership.members.empty() ? settings.peers.size() : membership.voters();
-  options.may_cut_synced = voters > 1 || settings.force_recover;
+  const bool recovers = pending_order(settings).has_value();
+  options.may_cut_synced = voters > 1 || recovers;
 
   // Recovery may truncate the damaged end of a log only if real records can be told from forged ones, by the
   // cluster's secret `marker` at the end of each. Before its first checkpoint a node does not know whether
   // the cluster has a marker, and assumes that it does.
   const bool repairs_tail = membership.members.empty() || membership.marker != 0;
-  if (voters > 1 && !settings.force_recover && repairs_tail)
+  if (voters > 1 && !recovers && repairs_tail)
     options.checkpoint_term = applied_term_at(store, machine::applied_index(store));
 
   options.keeps_all_cuts = state.hard.doubt.term != 0;
@@ -279,12 +325,12 @@ std::uint64_t applied_term_at(const store::View& store, EntryIndex index) {
 
 Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, const store::View& store,
                                    qlog::QueueLogs& logs, Clock& clock) {
-  auto log = read_log(directory, store, logs);
+  RecoveredRaft raft{.state = state, .log = {}};
+  auto log = read_log(directory, store, logs, raft.data_through_us);
   if (!log) return std::move(log).error();
-  RecoveredRaft raft{state, std::move(*log)};
-  if (directory.settings.force_recover) {
-    if (auto forced = force_recover(directory, raft, logs, clock); !forced) return std::move(forced).error();
-  }
+  raft.log = *std::move(log);
+  if (auto finished = finish_order(directory, raft, logs, clock); !finished)
+    return std::move(finished).error();
 
   // Truncating a damaged log may have removed the membership entry that state.json names as committed. Name
   // the last remaining membership entry instead, which is earlier and therefore committed too.

@@ -71,10 +71,11 @@ struct RecoveredRaft {
   // The saved copy of the entries that this startup has truncated from the logs. Set, by the caller of
   // recover_raft(), only if they are all that the node can have lost: it had no earlier, unrepaired loss.
   std::optional<qlog::KeptCut> sole_cut = std::nullopt;
+  std::int64_t data_through_us = 0;  // the log time of the last entry
 };
-// Rebuilds the Raft state from `state`, the checkpoint in `store` and the log entries after it. With
-// RaftSettings::force_recover, also makes this node the only voter. Errors: corrupt, invalid (the recovery is
-// refused), unavailable.
+// Rebuilds the Raft state from `state`, the checkpoint in `store` and the log entries after it. If a
+// confirmed plan has chosen this copy, also begins the plan's history, with this node as the only voter.
+// Errors: corrupt, invalid, unavailable.
 Result<RecoveredRaft> recover_raft(RaftDirectory directory, SavedState state, const store::View& store,
                                    qlog::QueueLogs& logs, Clock& clock);
 

@@ -8,19 +8,6 @@
 namespace queen::replica {
 namespace {
 
-NodeId read_own_id(config::Reader& in, std::string_view host_name) {
-  const auto& setting =
-      in.text("QUEEN_RAFT_NODE_ID",
-              "Node id: a positive integer, or ordinal to use the trailing number of HOSTNAME plus 1.", "1");
-  if (const auto id = config::parse_number(setting.value, 1, kNodeIdMax)) return NodeId{*id};
-  host_name.remove_prefix(host_name.find_last_not_of("0123456789") + 1);
-  const auto ordinal = config::parse_number(host_name, 0, kNodeIdMax - 1);
-  if (!ordinal || lower_ascii(setting.value) != "ordinal")
-    in.reject(setting, "must be an integer from 1 to {}, or ordinal if HOSTNAME ends in a number",
-              kNodeIdMax);
-  return NodeId{ordinal.value_or(0) + 1};
-}
-
 std::optional<Peer> parse_peer(const std::string& item) {
   const std::size_t equals = item.find('='), slash = item.find('/', equals);
   if (slash == std::string::npos) return std::nullopt;
@@ -59,10 +46,23 @@ void read_peer_list(config::Reader& in, RaftSettings& out) {
 
 }  // namespace
 
+NodeId read_node_id(config::Reader& in, std::string_view host_name) {
+  const auto& setting =
+      in.text("QUEEN_RAFT_NODE_ID",
+              "Node id: a positive integer, or ordinal to use the trailing number of HOSTNAME plus 1.", "1");
+  if (const auto id = config::parse_number(setting.value, 1, kNodeIdMax)) return NodeId{*id};
+  host_name.remove_prefix(host_name.find_last_not_of("0123456789") + 1);
+  const auto ordinal = config::parse_number(host_name, 0, kNodeIdMax - 1);
+  if (!ordinal || lower_ascii(setting.value) != "ordinal")
+    in.reject(setting, "must be an integer from 1 to {}, or ordinal if HOSTNAME ends in a number",
+              kNodeIdMax);
+  return NodeId{ordinal.value_or(0) + 1};
+}
+
 RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, std::uint64_t memory_bytes) {
   RaftSettings out;
   in.section("Node and data directory");
-  out.self = read_own_id(in, host_name);
+  out.self = read_node_id(in, host_name);
 
   in.section("Cluster");
   read_peer_list(in, out);
@@ -72,12 +72,15 @@ RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, 
   if (out.join && out.peers.empty())
     in.reject(join, "requires QUEEN_RAFT_PEERS, which supplies this node's addresses");
 
-  const auto& recover = in.text("QUEEN_RAFT_FORCE_RECOVER",
-                                "Set to this node's id to make it the only voter at startup. Can lose "
-                                "acknowledged writes. Set it on one node, for one start.");
-  out.force_recover = recover.is_set();
-  if (out.force_recover && config::parse_number(recover.value, 1, kNodeIdMax) != out.self.value)
-    in.reject(recover, "must be this node's id, {}, or unset", out.self.value);
+  in.boolean(out.standby, "QUEEN_RAFT_STANDBY",
+             "This node belongs to a second site, and does not vote until queenctl cluster recover promotes "
+             "it. With placement, each group has one learner among these nodes.");
+
+  // Ignoring one of these would leave the operator believing that a recovery has taken place.
+  for (const char* removed : {"QUEEN_RAFT_FORCE_RECOVER", "QUEEN_RAFT_FORCE_RECOVER_GROUPS"})
+    if (!in.other(removed).empty())
+      in.fail("{} no longer exists: unset it, start the remaining nodes, and run queenctl cluster recover",
+              removed);
 
   const auto& election = in.integer(out.election_us, "QUEEN_RAFT_ELECTION_MS", {20, 600'000, config::kMsAsUs},
                                     "A follower starts an election after a random time between this and "

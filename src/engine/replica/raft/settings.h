@@ -16,6 +16,8 @@ class Reader;
 
 namespace queen::replica {
 
+class HistoryStore;
+
 // One node of the peer list, the setting QUEEN_RAFT_PEERS.
 struct Peer {
   NodeId id;
@@ -36,8 +38,12 @@ struct RaftSettings {
   // The voters of a new cluster, including this node. Once the cluster exists, the list only supplies this
   // node's addresses. If it is empty, this node creates a cluster of its own.
   std::vector<Peer> peers;
-  bool join = false;           // on an empty directory, wait to be added instead of founding a cluster
-  bool force_recover = false;  // become the only voter at startup; may lose acknowledged writes
+  bool join = false;     // on an empty directory, wait to be added instead of founding a cluster
+  bool placed = false;   // each group but the first is on only some of the nodes
+  bool standby = false;  // this node belongs to a second site, unless a recovery has promoted it
+  // The id that an empty directory gets if the node knows no history of the group; 0 = a random one. A node
+  // that joins has told it to the cluster.
+  std::uint64_t first_directory_id = 0;
   std::vector<EntryToSkip> apply_skip;
 
   std::int64_t heartbeat_us = 100'000;
@@ -70,8 +76,19 @@ struct RaftSettings {
   // Called once, on any thread, when a received snapshot is ready. The replica has stopped, and must be
   // opened again to load it.
   std::function<void()> on_snapshot_staged;
+
+  // The node's record of its groups' histories. It must outlive the broker. If it is null, the replica
+  // records none and never stops for one.
+  HistoryStore* histories = nullptr;
+  // Returns false for a cluster id that may be that of an abandoned founding. Thread-safe. If the function is
+  // not set, every cluster id is a history of the group.
+  std::function<bool(std::uint64_t cluster_id)> is_established;
+  // Like `on_snapshot_staged`, when the next boot has to set the copy aside or to recover it.
+  std::function<void()> on_history_changed;
 };
 
+// Reads QUEEN_RAFT_NODE_ID.
+NodeId read_node_id(config::Reader& in, std::string_view host_name);
 // Reads the settings that the Raft groups of a node share. `memory_bytes` is one Raft group's share of the
 // node's memory limit. The peers are sorted by id.
 RaftSettings read_raft_settings(config::Reader& in, std::string_view host_name, std::uint64_t memory_bytes);

@@ -105,20 +105,4 @@ Status save_purged(disk::Disk& disk, const std::string& directory, EntryIndex in
                             encode_numbers(kPurgedFormat, {index.value}));
 }
 
-std::string force_recovered_path(const std::string& directory) {
-  return directory + "/raft/force_recovered.json";
-}
-
-Status save_force_recovered(disk::Disk& disk, const std::string& directory, const SavedState& state,
-                            const Membership& before) {
-  std::string text;
-  JsonWriter out(text);
-  out.open('{').name("node").number(state.node.value).name("term").number(state.hard.term);
-  out.name("index").number(state.hard.membership_commit.value).name("previousVoters").open('[');
-  for (const Member& member : before.members)
-    if (member.voter) out.number(member.id.value);
-  out.close(']').close('}');
-  return disk::replace_file(disk, force_recovered_path(directory), text + "\n");
-}
-
 }  // namespace queen::replica

@@ -28,10 +28,4 @@ Status save_state(disk::Disk& disk, const std::string& directory, const SavedSta
 Result<EntryIndex> load_purged(disk::Disk& disk, const std::string& directory);
 Status save_purged(disk::Disk& disk, const std::string& directory, EntryIndex index);
 
-// The file raft/force_recovered.json records that an operator has forced this node to become the only voter,
-// and the membership `before` that.
-std::string force_recovered_path(const std::string& directory);
-Status save_force_recovered(disk::Disk& disk, const std::string& directory, const SavedState& state,
-                            const Membership& before);
-
 }  // namespace queen::replica

@@ -1,6 +1,7 @@
 // Tests how membership changes are broken into steps, and when they are refused.
 #include <gtest/gtest.h>
 
+#include "machine/model/data_version.h"
 #include "replica/raft/members/change_runner.h"
 
 namespace queen::replica::change_plan_test {
@@ -67,6 +68,19 @@ TEST(ChangePlan, NothingIsWrittenIfNoMajorityWouldBeLive) {
   EXPECT_EQ(run(change(remove, {3}), cluster("VVv")), "12 ok");
 }
 
+TEST(ChangePlan, AVoterIsDemotedOnlyIfAMajorityStaysLive) {
+  const auto demoting = [](std::uint64_t id, std::string_view nodes) {
+    ChangeFacts facts = cluster(nodes);
+    facts.membership.data_version = machine::kHistoriesVersion;
+    return run(change(demote, {id}), facts);
+  };
+  EXPECT_EQ(demoting(3, "VVvV"), "124 ok");
+  EXPECT_EQ(demoting(2, "VVv"), "no_quorum");
+  EXPECT_EQ(demoting(1, "VVV"), "transfer");
+  EXPECT_EQ(demoting(1, "VL"), "last_voter");
+  EXPECT_EQ(run(change(demote, {3}), cluster("VVV")), "version");
+}
+
 TEST(ChangePlan, TheLastVoterStays) {
   EXPECT_EQ(run(change(remove, {1}), cluster("VL")), "last_voter");
   EXPECT_EQ(run(change(set_voters, {}), cluster("VVV")), "last_voter");
@@ -100,12 +114,72 @@ TEST(ChangePlan, ALearnerIsAddedOnlyOnceItRespondsWithAVersionThatIsNewEnough) {
             0xD4U);
 }
 
+TEST(ChangePlan, OnlyTheGroupThatDecidesPeerAddressesComparesThem) {
+  ChangeFacts facts = cluster("VL");
+  facts.membership.members[0].raft_address = "new:7400";
+  facts.membership.members[1].http_address = "new:6632";
+  EXPECT_EQ(run(change(add_learner, {2}), facts), "address_mismatch");
+  EXPECT_EQ(run(change(add_learner, {3}), facts), "address_mismatch");
+
+  facts.decides_peer_addresses = false;
+  EXPECT_EQ(run(change(add_learner, {2}), facts), "ok");
+  EXPECT_EQ(run(change(add_learner, {3}), facts), "probe");
+}
+
 TEST(ChangePlan, RefusesWhatContradictsTheMembership) {
   EXPECT_EQ(run(change(add_learner, {2}), cluster("VVV")), "already_voter");
   EXPECT_EQ(run(change(add_learner, {2}), cluster("VL")), "address_mismatch");
   EXPECT_EQ(run(change(promote, {7}), cluster("VL")), "not_a_member");
   EXPECT_EQ(run(change(remove, {}), cluster("VL")), "bad_request");
   EXPECT_EQ(run(change(promote, {0}), cluster("VL")), "bad_request");
+}
+
+// The same, at the data version that adds joining. Its learners should vote.
+ChangeFacts grown_cluster(std::string_view nodes) {
+  ChangeFacts facts = cluster(nodes);
+  facts.membership.data_version = machine::kHistoriesVersion;
+  for (Member& member : facts.membership.members) member.should_vote = !member.voter;
+  return facts;
+}
+
+MemberChange join_at(const std::string& address, std::initializer_list<std::uint64_t> ids = {}) {
+  MemberChange out = change(join, ids);
+  out.raft_address = out.http_address = address;
+  out.directory_id = 99;
+  out.data_version_max = machine::kDataVersion;
+  return out;
+}
+
+TEST(ChangePlan, AJoinerGetsAnIdThatWasNeverUsed) {
+  ChangeFacts facts = grown_cluster("VVV");
+  facts.membership.highest_id = NodeId{7};
+  const Membership next = std::get<Membership>(next_step(join_at("new"), facts));
+  EXPECT_EQ(next.members.back().id.value, 8U);
+}
+
+TEST(ChangePlan, AJoinerAtAMembersAddressIsThatMemberOnceItIsDown) {
+  EXPECT_EQ(run(join_at("node3"), grown_cluster("VVv")), "ok");
+  EXPECT_EQ(run(join_at("node3"), grown_cluster("VVV")), "in_flight");
+  EXPECT_EQ(run(join_at("node3", {9}), grown_cluster("VVv")), "address_mismatch");
+  EXPECT_EQ(run(join_at("new", {3}), grown_cluster("VVv")), "address_mismatch");
+}
+
+TEST(ChangePlan, ADemotedLearnerIsNoLongerPromoted) {
+  ChangeFacts facts = grown_cluster("VVL");
+  facts.membership = std::get<Membership>(next_step(change(demote, {3}), facts));
+  EXPECT_FALSE(next_promotion(facts));
+}
+
+TEST(ChangePlan, JoiningNeedsItsDataVersion) {
+  EXPECT_EQ(run(join_at("new"), cluster("VVV")), "version");
+}
+
+TEST(ChangePlan, PromotesByItselfOnlyOnTheWayToAnOddNumber) {
+  for (const char* nodes : {"VLL", "VVL", "VVVLL"})
+    EXPECT_TRUE(next_promotion(grown_cluster(nodes))) << nodes;
+  for (const char* nodes : {"VL", "VLl", "VVVL", "VVl"})
+    EXPECT_FALSE(next_promotion(grown_cluster(nodes))) << nodes;
+  EXPECT_FALSE(next_promotion(cluster("VLL")));
 }
 
 }  // namespace

@@ -33,6 +33,25 @@ TEST_F(MemberLagTest, ANewMemberLagsFromWhenItWasAdded) {
   EXPECT_EQ(lag_at(1200, 7, 0, NodeId{3}), 200);
 }
 
+TEST_F(MemberLagTest, AMemberHasNoCopyUntilItAcknowledgesAnEntry) {
+  const auto lacks_copy = [this](const MemberProgress& member) {
+    LeaderView view{1, {}, EntryIndex{5}, {}, 0, {{NodeId{1}, EntryIndex{5}, 0}, member}};
+    lag_.measure(view, 100);
+    return view.progress.back().no_copy;
+  };
+  MemberProgress member{.id = {2}, .matched = {}, .last_ack_us = 0};
+  EXPECT_FALSE(lacks_copy(member)) << "nothing is known of a member that was always silent";
+  member.live = true;
+  EXPECT_TRUE(lacks_copy(member));
+  member.matched = EntryIndex{3};
+  EXPECT_FALSE(lacks_copy(member));
+  member.matched = {};
+  EXPECT_FALSE(lacks_copy(member)) << "a new leader has not heard from it";
+  member.other_directory = true;
+  EXPECT_TRUE(lacks_copy(member));
+  EXPECT_TRUE(lacks_copy({.id = {3}, .matched = {}, .last_ack_us = 0})) << "it has just been added";
+}
+
 TEST_F(MemberLagTest, StaysWithinATenthAfterALongTime) {
   constexpr std::int64_t kEnd = 100'000;
   for (std::int64_t now = 1; now <= kEnd; ++now) lag_at(now, static_cast<std::uint64_t>(now), 1);

@@ -87,14 +87,39 @@ ChangeStep reach_voters(const ChangeFacts& facts, const NodeIds& wanted, bool fo
   }
 
   Membership next = facts.membership;
-  std::ranges::find(next.members, promoted.front(), &Member::id)->voter = true;
+  Member& learner = *std::ranges::find(next.members, promoted.front(), &Member::id);
+  learner.voter = true;
+  learner.should_vote = false;
   return next;
 }
 
-ChangeStep add_existing(const MemberChange& change, const Member& member) {
+// Makes a member a learner that the leader does not promote. A leader first hands over, as it does before its
+// removal.
+ChangeStep plan_demotion(const ChangeFacts& facts, NodeId id) {
+  const NodeIds current = voters_of(facts.membership);
+  NodeIds wanted = current;
+  wanted.erase(id);
+  const Member* member = facts.membership.find(id);
+  if (member == nullptr || !(member->voter || member->should_vote)) return MemberChangeResult{};
+  if (facts.membership.data_version < machine::kHistoriesVersion)
+    return refused(ErrorCode::version, "a voter cannot become a learner until every node runs this build");
+  if (wanted.empty())
+    return refused(ErrorCode::last_voter, "a cluster needs at least one voter; promote another first");
+  if (auto refusal = check_quorum(facts, current)) return *refusal;
+  if (auto refusal = check_quorum(facts, wanted)) return *refusal;
+
+  if (id == facts.self) return TransferLeadership{};
+  Membership next = facts.membership;
+  Member& demoted = *std::ranges::find(next.members, id, &Member::id);
+  demoted.voter = demoted.should_vote = false;
+  return next;
+}
+
+ChangeStep add_existing(const MemberChange& change, const Member& member, const ChangeFacts& facts) {
   const std::uint64_t id = member.id.value;
   if (member.voter) return refused(ErrorCode::already_voter, "node {} is already a voter", id);
-  if (member.raft_address != change.raft_address || member.http_address != change.http_address)
+  const bool other_peer_address = facts.decides_peer_addresses && member.raft_address != change.raft_address;
+  if (other_peer_address || member.http_address != change.http_address)
     return refused(ErrorCode::address_mismatch, "learner {} has the addresses {} and {}; remove it first", id,
                    member.raft_address, member.http_address);
   return MemberChangeResult{};
@@ -106,10 +131,11 @@ ChangeStep plan_learner(const MemberChange& change, const ChangeFacts& facts) {
     if (address->empty() || address->size() > kAddressBytesMax)
       return refused(ErrorCode::bad_request, "raft and http must be addresses of 1 to {} bytes",
                      kAddressBytesMax);
-  if (const Member* member = facts.membership.find(id)) return add_existing(change, *member);
+  if (const Member* member = facts.membership.find(id)) return add_existing(change, *member, facts);
   if (facts.membership.members.size() == kMembersMax)
     return refused(ErrorCode::bad_request, "the cluster has {} members, which is the limit", kMembersMax);
-  if (std::ranges::count(facts.membership.members, change.raft_address, &Member::raft_address) > 0)
+  if (facts.decides_peer_addresses &&
+      std::ranges::count(facts.membership.members, change.raft_address, &Member::raft_address) > 0)
     return refused(ErrorCode::address_mismatch, "another member has the address {}", change.raft_address);
   if (auto refusal = check_quorum(facts, voters_of(facts.membership))) return *refusal;
 
@@ -125,8 +151,45 @@ ChangeStep plan_learner(const MemberChange& change, const ChangeFacts& facts) {
                        .voter = false,
                        .raft_address = change.raft_address,
                        .http_address = change.http_address,
-                       .directory_id = facts.candidate->directory_id});
+                       .directory_id = facts.candidate->directory_id,
+                       .should_vote = change.should_vote});
   return next;
+}
+
+// A node that joins at the address of `member` is that member with a new disk, or repeats its request.
+// Nothing has to change, because the leader readmits a member that responds from another directory.
+MemberChangeResult rejoin(const MemberChange& change, const Member& member, const ChangeFacts& facts) {
+  const bool other_id = !change.ids.empty() && change.ids.front() != member.id;
+  const bool other_peer_address = facts.decides_peer_addresses && member.raft_address != change.raft_address;
+  if (other_id || other_peer_address || member.http_address != change.http_address)
+    return refused(ErrorCode::address_mismatch,
+                   "node {} is a member with the addresses {} and {}; use all three, or remove it first",
+                   member.id.value, member.raft_address, member.http_address);
+
+  if (member.directory_id != change.directory_id && progress_of(facts, member.id).live)
+    return refused(ErrorCode::in_flight, "node {} is running at {}; stop it, or use another address",
+                   member.id.value, member.raft_address);
+  return {};
+}
+
+ChangeStep plan_join(MemberChange change, ChangeFacts facts) {
+  const Membership& membership = facts.membership;
+  if (membership.data_version < machine::kHistoriesVersion)
+    return refused(ErrorCode::version,
+                   "--join needs data version {} and the cluster uses {}; finish its upgrade",
+                   machine::kHistoriesVersion, membership.data_version);
+  const NodeId id = change.ids.empty() ? NodeId{membership.last_used_id().value + 1} : change.ids.front();
+  if (change.directory_id == 0 || id.value > kNodeIdMax)
+    return refused(ErrorCode::bad_request, "a node needs a directory id, and an id of at most {}",
+                   kNodeIdMax);
+
+  for (const Member& member : membership.members)
+    if (member.id == id || (facts.decides_peer_addresses && member.raft_address == change.raft_address))
+      return rejoin(change, member, facts);
+
+  change.ids = {id};
+  facts.candidate = {.directory_id = change.directory_id, .data_version_max = change.data_version_max};
+  return plan_learner(change, facts);
 }
 
 constexpr std::size_t kFinishedChangesMax = 64;
@@ -140,11 +203,13 @@ constexpr std::size_t kChangeRequestsMax = 16;
 
 ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts) {
   using enum MemberChange::Kind;
-  const bool single = change.kind == add_learner || change.kind == remove;
+  const bool single = change.kind == add_learner || change.kind == remove || change.kind == demote;
   if ((single && change.ids.size() != 1) || std::ranges::count(change.ids, NodeId{}) > 0)
     return refused(ErrorCode::bad_request, "{} is required; ids start at 1",
                    single ? "one node id" : "a list of node ids");
   if (change.kind == add_learner) return plan_learner(change, facts);
+  if (change.kind == join) return plan_join(change, facts);
+  if (change.kind == demote) return plan_demotion(facts, change.ids.front());
 
   NodeIds voters = change.kind == set_voters ? NodeIds() : voters_of(facts.membership);
   if (change.kind != remove) {
@@ -157,6 +222,21 @@ ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts) {
   if (facts.membership.find(id) == nullptr) return MemberChangeResult{};
   if (auto refusal = check_quorum(facts, voters)) return *refusal;
   return remove_member(facts, id);
+}
+
+std::optional<Membership> next_promotion(const ChangeFacts& facts) {
+  std::vector<NodeId> ready;
+  for (const Member& member : facts.membership.members)
+    if (member.should_vote && !check_caught_up(facts, member.id, false)) ready.push_back(member.id);
+
+  NodeIds voters = voters_of(facts.membership);
+  const std::size_t needed = voters.size() % 2 == 0 ? 1 : 2;
+  if (ready.size() < needed) return std::nullopt;
+
+  voters.insert(ready.front());
+  ChangeStep step = reach_voters(facts, voters, false);
+  if (auto* next = std::get_if<Membership>(&step)) return std::move(*next);
+  return std::nullopt;
 }
 
 void ChangeRunner::on_request(NodeId from, const ChangeRequest& request) {
@@ -184,6 +264,9 @@ void ChangeRunner::tick() {
   if (!ready()) return;
   if (running_) return advance();
   if (const auto wiped = peers_.wiped_member()) return readmit(*wiped);
+  if (std::ranges::any_of(context_.membership().members, &Member::should_vote)) {
+    if (auto next = next_promotion(facts())) return propose(*std::move(next));
+  }
   raise_data_version();
 }
 
@@ -194,15 +277,24 @@ bool ChangeRunner::ready() const {
          leadership_.led_for_us() >= kSettleHeartbeats * context_.settings.heartbeat_us;
 }
 
-void ChangeRunner::advance() {
+ChangeFacts ChangeRunner::facts() const {
   LeaderView view = peers_.own_view();
-  ChangeStep step = next_step(running_->request.change,
-                              {context_.self(), context_.membership(), std::move(view.progress), view.commit,
-                               context_.settings.promote_lag_max, running_->candidate, running_->from});
+  return {.self = context_.self(),
+          .membership = context_.membership(),
+          .progress = std::move(view.progress),
+          .commit = view.commit,
+          .promote_lag_max = context_.settings.promote_lag_max,
+          .candidate = running_ ? running_->candidate : std::nullopt,
+          .origin = running_ ? running_->from : NodeId{},
+          .decides_peer_addresses = context_.settings.group == 0};
+}
+
+void ChangeRunner::advance() {
+  ChangeStep step = next_step(running_->request.change, facts());
   if (auto* result = std::get_if<MemberChangeResult>(&step)) return finish(std::move(*result));
   if (auto* next = std::get_if<Membership>(&step)) return propose(std::move(*next));
   if (std::holds_alternative<ProbeCandidate>(step)) return probe_candidate();
-  leadership_.transfer("this node is being removed");
+  leadership_.transfer("this node is to lose its vote");
 }
 
 void ChangeRunner::probe_candidate() {
@@ -233,6 +325,7 @@ void ChangeRunner::propose(Membership next) {
     self->http_address = listed->http_address;
   }
 
+  if (next.data_version >= machine::kHistoriesVersion) next.highest_id = context_.membership().last_used_id();
   next.index = leadership_.end_epoch();
   // The result is ignored: if Consensus refuses the membership entry, a later tick plans the same change
   // again.

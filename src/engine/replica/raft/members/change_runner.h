@@ -1,5 +1,5 @@
 // Carries out membership changes on the leader, one at a time. By itself, it readmits members that have
-// lost their data directory and raises the cluster's data version.
+// lost their data directory, promotes the learners that should vote, and raises the cluster's data version.
 #pragma once
 
 #include <deque>
@@ -34,6 +34,9 @@ struct ChangeFacts {
   };
   std::optional<Candidate> candidate;
   NodeId origin = {};  // the node that requests the change, and repeats the request to each new leader
+  // False outside Raft group 0, whose membership alone decides the nodes' peer addresses. That of group N may
+  // date from release 0.2, and then lists the peer port plus N, which may now be another node's peer port.
+  bool decides_peer_addresses = true;
 };
 
 // The next step is to ask the new node for its directory id and data version, which fill
@@ -48,6 +51,10 @@ using ChangeStep = std::variant<MemberChangeResult, Membership, ProbeCandidate, 
 // Returns the next step of a membership change. `change` may be invalid: all of it is checked before the
 // first step is returned.
 ChangeStep next_step(const MemberChange& change, const ChangeFacts& facts);
+
+// Returns the membership in which one more learner votes, if the leader is to promote one by itself. It does
+// so only on the way to an odd number of voters: with two, the failure of either would be an outage.
+std::optional<Membership> next_promotion(const ChangeFacts& facts);
 
 class ChangeRunner {
  public:
@@ -71,6 +78,7 @@ class ChangeRunner {
     std::optional<ChangeFacts::Candidate> candidate;
   };
   bool ready() const;
+  ChangeFacts facts() const;
   void advance();
   void probe_candidate();
   void propose(Membership next);

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "base/hash.h"
+#include "replica/histories/history_store.h"
 
 namespace queen::replica {
 namespace {
@@ -93,7 +94,7 @@ void Discovery::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data
 
   if (!founding() || taken_ || std::ranges::count(context_.settings.peers, from, &Peer::id) == 0) return;
   if (info.membership.members.empty()) {
-    if (info.directory_id != 0) founders_[from] = {info.directory_id, data_version_max};
+    if (info.directory_id != 0) founders_[from] = {info.directory_id, data_version_max, info.known_history};
     return;
   }
   if (info.membership.index.value == 1 && listed != nullptr &&
@@ -108,8 +109,28 @@ void Discovery::on_info(NodeId from, const ReplicaInfo& info, std::uint32_t data
 std::optional<Membership> Discovery::take_founding_membership() {
   if (!founding() || taken_ || context_.now_us() < found_after_us_) return std::nullopt;
   if (!adopted_ && founders_.size() < context_.settings.peers.size()) return std::nullopt;
+  Membership first = adopted_ ? *adopted_ : founding_membership();
+
+  // A founder may know of this very founding, from another that has already written entry 1.
+  founders_.at(context_.self()).known_history = known_history();
+  const auto knows_another = [&first](const auto& founder) {
+    return founder.second.known_history != 0 && founder.second.known_history != first.cluster_id;
+  };
+  if (!adopted_ && std::ranges::any_of(founders_, knows_another)) {
+    context_.log.info("this fresh node joins an existing cluster");
+    founded();
+    return std::nullopt;
+  }
+
   taken_ = true;
-  return adopted_ ? *adopted_ : founding_membership();
+  return first;
+}
+
+std::uint64_t Discovery::known_history() const {
+  const HistoryStore* store = context_.settings.histories;
+  if (store == nullptr || !context_.membership().members.empty()) return 0;
+  const Histories histories = store->histories(context_.settings.group);
+  return histories.known.empty() ? 0 : histories.known.front().id.value;
 }
 
 // Returns the first membership of a new cluster, which every initial member computes identically as entry 1.
@@ -152,7 +173,8 @@ std::string Discovery::address_advice() const {
   std::string address;
   if (const auto listed = std::ranges::find(peers, context_.self(), &Peer::id); listed != peers.end())
     address = listed->raft_address;
-  if (const Member* self = context_.membership().find(context_.self())) address = self->raft_address;
+  const Member* self = context_.membership().find(context_.self());
+  if (self != nullptr && context_.settings.group == 0) address = self->raft_address;
   return fmt::format(
       "if they are running, check that {} leads to this process and that no other has QUEEN_RAFT_NODE_ID {}",
       address, context_.self().value);
@@ -161,16 +183,17 @@ std::string Discovery::address_advice() const {
 std::pair<Problem, std::string> Discovery::contact_problem() const {
   if (!contact_.leaderless) return {Problem::none, ""};
   if (context_.membership().find(contact_.in_other_cluster) != nullptr)
-    return {
-        Problem::other_cluster,
-        fmt::format("node {} belongs to another cluster, as after a forced recovery: empty the directory of "
-                    "each node that was left out, and add it again",
-                    contact_.in_other_cluster.value)};
+    return {Problem::other_cluster,
+            fmt::format(
+                "node {} belongs to another cluster, as after a recovery: keep the data of both; queenctl "
+                "cluster recover shows which history each has",
+                contact_.in_other_cluster.value)};
   if (contact_.any) return {Problem::none, ""};
-  return {Problem::unreachable,
-          fmt::format("no other member has reached this node since it started: start them; {}; to change its "
-                      "address, remove this node, empty its directory and add it again",
-                      address_advice())};
+  return {
+      Problem::unreachable,
+      fmt::format("no other member has reached this node since it started: start them; {}; to change its "
+                  "address, remove this node from a cluster that has a leader, and join with a new directory",
+                  address_advice())};
 }
 
 std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) const {
@@ -191,14 +214,16 @@ std::pair<Problem, std::string> Discovery::problem(std::uint64_t directory_id) c
             "another node has a different QUEEN_RAFT_PEERS, QUEEN_QLOG_SHARDS or "
             "QUEEN_QLOG_LANES: use the same on all nodes, and empty the directory of a node whose shards or "
             "lanes change"};
-  if (founding())
+  if (founding() && known_history() == 0)
     return {Problem::founding, "a new cluster needs every node of QUEEN_RAFT_PEERS to be up; waiting for: " +
                                    missing_founders() + (contact_.any ? "" : "; " + address_advice())};
 
   if (empty)
-    return {Problem::joining,
-            "this node has no data yet; it receives a snapshot once the leader has it as a member, so add it "
-            "as a learner unless it already is"};
+    return {
+        Problem::joining,
+        "this node has no data yet; it receives a snapshot once a leader has it as a member; if it is none, "
+        "start it with --join, and if there is no leader, see queenctl cluster recover" +
+            (contact_.any ? "" : "; no member has reached it: " + address_advice())};
   if (newest_membership().find(context_.self()) == nullptr)
     return {Problem::removed, "removed from the cluster"};
   return contact_problem();

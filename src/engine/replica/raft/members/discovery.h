@@ -3,6 +3,9 @@
 //
 // A cluster is founded only when every node of the peer list has responded. Its first entry names their data
 // directories, so a node that later loses its directory can never vote in place of its former self.
+//
+// No cluster is founded if one of these nodes knows that the group has had a history. After a takeover, the
+// displaced founders are all empty, and would otherwise found a second cluster that stops the first.
 #pragma once
 
 #include <map>
@@ -42,12 +45,15 @@ class Discovery {
   std::optional<Membership> take_founding_membership();
   void founded();
 
+  // Returns the value of ReplicaInfo::known_history.
+  std::uint64_t known_history() const;
   std::pair<Problem, std::string> problem(std::uint64_t directory_id) const;
 
  private:
   struct Founder {
     std::uint64_t directory_id = 0;
     std::uint32_t data_version_max = 0;
+    std::uint64_t known_history = 0;
   };
   Membership founding_membership() const;
   std::string missing_founders() const;

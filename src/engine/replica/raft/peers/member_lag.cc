@@ -9,16 +9,24 @@ void MemberLag::measure(LeaderView& view, std::int64_t now_us) {
   if (commits_.size() >= kCommitsMax) thin_out(now_us);
   if (view.commit > committed_) commits_.push_back({std::exchange(committed_, view.commit), now_us});
   if (commits_.empty()) return;
-  std::erase_if(matched_, [&view](const auto& known) {
+
+  const bool first_view = members_.empty();
+  std::erase_if(members_, [&view](const auto& known) {
     return std::ranges::count(view.progress, known.first, &MemberProgress::id) == 0;
   });
+
   for (MemberProgress& member : view.progress) {
     // Remember each member's last acknowledged index, because a new leader reports 0 until the member has
-    // responded to it. A new member's lag counts from when it was added.
-    EntryIndex& matched = matched_.try_emplace(member.id, commits_.back().after).first->second;
-    if (member.matched != EntryIndex{}) matched = member.matched;
-    const auto later = std::ranges::upper_bound(commits_, matched, {}, &Commit::after);
-    member.lag_us = matched < view.commit ? now_us - std::prev(later)->at_us : 0;
+    // responded to it. A new member is empty, and its lag counts from when it was added.
+    using enum Known::Copy;
+    const Known added{.matched = commits_.back().after, .copy = first_view ? unknown : missing};
+    Known& known = members_.try_emplace(member.id, added).first->second;
+    if (member.matched != EntryIndex{}) known = {.matched = member.matched, .copy = present};
+    if (member.other_directory || (member.live && known.copy == unknown)) known.copy = missing;
+
+    const auto later = std::ranges::upper_bound(commits_, known.matched, {}, &Commit::after);
+    member.lag_us = known.matched < view.commit ? now_us - std::prev(later)->at_us : 0;
+    member.no_copy = known.copy == missing;
   }
 }
 

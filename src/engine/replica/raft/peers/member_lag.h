@@ -13,7 +13,7 @@ namespace queen::replica {
 // tenth. Not thread-safe.
 class MemberLag {
  public:
-  // Sets MemberProgress::lag_us of every member. Call it every tick. `now_us` is monotonic.
+  // Sets MemberProgress::lag_us and no_copy of every member. Call it every tick. `now_us` is monotonic.
   void measure(LeaderView& view, std::int64_t now_us);
 
  private:
@@ -21,12 +21,17 @@ class MemberLag {
     EntryIndex after;  // the entries above this one were committed at `at_us` or later
     std::int64_t at_us = 0;
   };
+  struct Known {
+    EntryIndex matched;
+    // `unknown` is for a member that has been silent since this node started.
+    enum class Copy : std::uint8_t { unknown, missing, present } copy = Copy::unknown;
+  };
   void thin_out(std::int64_t now_us);
 
   // Samples of when entries were committed, oldest first. The first sample has `after` = 0.
   std::vector<Commit> commits_;
   EntryIndex committed_;
-  std::map<NodeId, EntryIndex> matched_;
+  std::map<NodeId, Known> members_;
 };
 
 }  // namespace queen::replica

@@ -52,11 +52,10 @@ Status PeerLinks::accept(NodeId from, PeerMessage& message) const {
                     from.value, message.data_version_max, machine::kDataVersionMin)};
 
   if (const std::uint64_t own = cluster_id_; own != 0 && message.cluster_id != 0 && message.cluster_id != own)
-    return Error{
-        Errc::conflict,
-        fmt::format("other_cluster: node {} belongs to cluster {:016x} and node {} to {:016x}; empty "
-                    "the directory of the wrong one and add it as a new member",
-                    from.value, message.cluster_id, settings_.self.value, own)};
+    return Error{Errc::conflict,
+                 fmt::format("other_cluster: node {} belongs to cluster {:016x} and node {} to {:016x}; "
+                             "queenctl cluster recover shows which history each has",
+                             from.value, message.cluster_id, settings_.self.value, own)};
 
   const auto* probe = std::get_if<Probe>(&message.body);
   if (const std::uint64_t own = founding_;

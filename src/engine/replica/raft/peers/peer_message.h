@@ -23,14 +23,17 @@ struct Probe {
 };
 BOOST_DESCRIBE_STRUCT(Probe, (), (founding, nonce))
 struct ReplicaInfo {
+  static constexpr std::size_t kOriginalFields = 3;
   std::uint64_t directory_id = 0;
   Membership membership;  // the membership that is in force on the sender
   // Identifies the request that this message answers: the nonce of a Probe, or the directory id that a
   // refused heartbeat was addressed to. It lets the receiver ignore a late response from a node that has
   // since been replaced by another with the same node id.
   std::uint64_t responds_to = 0;
+  // If the sender has no data, the cluster id of any history that it knows the group to have had; else 0.
+  std::uint64_t known_history = 0;
 };
-BOOST_DESCRIBE_STRUCT(ReplicaInfo, (), (directory_id, membership, responds_to))
+BOOST_DESCRIBE_STRUCT(ReplicaInfo, (), (directory_id, membership, responds_to, known_history))
 
 // Sent by the leader at intervals, so that any node can report the state of the cluster.
 struct LeaderView {
