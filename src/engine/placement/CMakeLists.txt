@@ -1,9 +1,11 @@
 queen_add_module(placement
   agent.cc
   balancer.cc
+  lag.cc
   local_replica.cc
   map.cc
   map_store.cc
+  move_watch.cc
   reconcile.cc
   relay.cc
   relay_link.cc

@@ -10,11 +10,15 @@
 #include "broker/cluster_service.h"
 #include "broker/settings.h"
 #include "broker/tenant_groups.h"
+#include "machine/model/data_version.h"
 #include "placement/balancer.h"
+#include "placement/lag.h"
 #include "placement/local_replica.h"
 #include "placement/map_store.h"
+#include "placement/move_watch.h"
 #include "placement/reconcile.h"
 #include "query/state/encryption_keys.h"
+#include "replica/histories/history_store.h"
 #include "wire/binary.h"
 
 namespace queen::placement {
@@ -24,7 +28,21 @@ using ChangeKind = replica::MemberChange::Kind;
 
 constexpr std::int64_t kTicksPerReport = 5;
 constexpr std::int64_t kLiveReports = 8;  // a node counts as dead once this many of its reports are missing
+constexpr std::int64_t kStalledReports = 30;  // a move counts as stalled after this many without progress
 constexpr std::int64_t kMemberChangeUs = 6 * kSecondUs;
+
+// Returns why node `id` must stay in the cluster for now, or an empty text.
+std::string_view obstacle_to_removal(const View& view, NodeId id) {
+  std::string_view why;
+  for (const GroupEntry& group : view.map.groups) {
+    const Replica* replica = group.on(id);
+    if (replica == nullptr || (!replica->may_be_member() && view.report(id) == nullptr)) continue;
+    if (replica->state != ReplicaState::orphaned)
+      return "still has replicas; drain it first, and wait until it is drained";
+    why = "has a copy that is set aside; queenctl cluster discard shows what deleting it would lose";
+  }
+  return why;
+}
 
 class RunningAgent final : public Agent {
  public:
@@ -58,27 +76,37 @@ class RunningAgent final : public Agent {
   bool has_started() const override { return started_; }
 
   Task<RequestResult<void>> set_draining(NodeId node, bool draining) override {
-    constexpr int kAttempts = 20;  // the compare-and-set fails whenever a move changes the map meanwhile
-    co_await resume_on(parts_.executor);
-    auto done = co_await store_.catch_up();
-
-    for (int attempt = 1; done; ++attempt) {
-      const auto now = refresh();
-      Map next = with_reports(*now, directory_.membership);
+    return change_map([node, draining](const View& now) -> RequestResult<Map> {
+      Map next = now.map;
       NodeEntry* entry = find_by(next.nodes, &NodeEntry::id, node);
       if (entry == nullptr)
-        co_return RequestError{ErrorCode::not_a_member,
-                               fmt::format("node {} is not in the cluster", node.value)};
+        return RequestError{ErrorCode::not_a_member,
+                            fmt::format("node {} is not in the cluster", node.value)};
 
-      if (std::exchange(entry->draining, draining) == draining) break;
-      if (const std::string why = draining ? obstacle_to_drain(*now, node) : ""; !why.empty())
-        co_return RequestError{ErrorCode::conflict,
-                               fmt::format("node {} cannot be drained: {}", node.value, why)};
+      const bool begins = !std::exchange(entry->draining, draining) && draining;
+      if (const std::string why = begins ? obstacle_to_drain(now, node) : ""; !why.empty())
+        return RequestError{ErrorCode::conflict,
+                            fmt::format("node {} cannot be drained: {}", node.value, why)};
+      return next;
+    });
+  }
 
-      const auto stored = co_await store(std::move(next));
-      if (stored || stored.error().code != ErrorCode::retry || attempt == kAttempts) co_return stored;
-    }
-    co_return done;
+  Task<RequestResult<void>> move_replica(std::size_t group, NodeId from, NodeId to) override {
+    return change_map([group, from, to](const View& now) -> RequestResult<Map> {
+      // An older build could not read a map that pins a group.
+      if (now.data_version < machine::kHistoriesVersion)
+        return RequestError{ErrorCode::version,
+                            "a move by hand needs every node to run this build; finish the upgrade"};
+      return with_manual_move(now, {.group = group, .from = from, .to = to});
+    });
+  }
+
+  Task<RequestResult<void>> unpin(std::size_t group) override {
+    return change_map([group](const View& now) -> RequestResult<Map> {
+      Map next = now.map;
+      std::erase(next.pinned, group);
+      return next;
+    });
   }
 
   RequestResult<void> check(const replica::MemberChange& change) const override {
@@ -89,7 +117,7 @@ class RunningAgent final : public Agent {
       };
 
       const bool named = std::ranges::count(change.ids, id) > 0;
-      const bool votes = std::ranges::count(now->voters, id) > 0;
+      const bool votes = now->votes(id);
       const bool sets = change.kind == ChangeKind::set_voters;
       const NodeReport* report = now->report(id);
 
@@ -97,14 +125,13 @@ class RunningAgent final : public Agent {
       if (promotes && (report == nullptr || report->standby))
         return refusal(
             "is a standby or does not respond; to let it vote, start it without QUEEN_RAFT_STANDBY");
+      if (const NodeEntry* node = now->map.node(id); promotes && node != nullptr && node->draining)
+        return refusal("is draining; to let it vote, cancel the drain");
 
       // set_voters removes the voters that it does not name.
       const bool removes = named ? change.kind == ChangeKind::remove : sets && votes;
-      if (!removes) continue;
-      for (const GroupEntry& group : now->map.groups)
-        if (const Replica* replica = group.on(id);
-            replica != nullptr && (replica->may_be_member() || report != nullptr))
-          return refusal("still has replicas; drain it first, and wait until it is drained");
+      if (const std::string_view why = removes ? obstacle_to_removal(*now, id) : ""; !why.empty())
+        return refusal(why);
     }
     return {};
   }
@@ -118,6 +145,24 @@ class RunningAgent final : public Agent {
   broker::ClusterService& peers() const { return *parts_.directory.cluster(); }
   std::int64_t now_us() const { return parts_.executor.clock().mono_us(); }
 
+  // Stores the map that `change` makes of the current view, unless that is an error or no change.
+  Task<RequestResult<void>> change_map(std::function<RequestResult<Map>(const View&)> change) {
+    constexpr int kAttempts = 20;  // the compare-and-set fails whenever a move changes the map meanwhile
+    co_await resume_on(parts_.executor);
+    if (const auto current = co_await store_.catch_up(); !current) co_return current;
+
+    for (int attempt = 1;; ++attempt) {
+      View now = *refresh();
+      now.map = with_reports(now, directory_.membership);
+      auto next = change(now);
+      if (!next) co_return next.error();
+      if (*next == now.map) co_return {};
+
+      const auto stored = co_await store(*std::move(next));
+      if (stored || stored.error().code != ErrorCode::retry || attempt == kAttempts) co_return stored;
+    }
+  }
+
   Task<void> run(Job& job) {
     for (std::int64_t tick = 0;; ++tick) {
       refresh();
@@ -125,6 +170,7 @@ class RunningAgent final : public Agent {
       const bool changed = report_due_.exchange(false) || own_report_is_outdated();
       if (periodic || changed) send_report();
       const auto now = view();
+      if (periodic) learn_histories(*now);
       if (!started_) started_ = own_.revision != 0 && replicas_caught_up(*now, tick);
 
       if (!stopping_ && !busy_[kDirectoryGroup] && (periodic || changed || !store_.is_current()))
@@ -139,6 +185,14 @@ class RunningAgent final : public Agent {
 
       co_await job.rest(parts_.settings.report_us / kTicksPerReport);
     }
+  }
+
+  // The history that the map names has served. A plan has to give it up, even if no node that had it is left.
+  void learn_histories(const View& now) {
+    if (!store_.is_current() || now.data_version < machine::kHistoriesVersion) return;
+    for (std::size_t group = 1; group < now.map.groups.size(); ++group)
+      if (const std::uint64_t id = now.map.groups[group].cluster_id; id != 0)
+        histories_.learn(group, replica::HistoryId{id});
   }
 
   // Returns true if each active replica of this node is ready, or belongs to a group without a leader, which
@@ -184,6 +238,8 @@ class RunningAgent final : public Agent {
         next->reports.push_back(found->second.report);
     }
 
+    next->data_version = directory_.membership.data_version;
+    moves_.update(*next, now_us());
     view_ = std::move(next);
     return view_;
   }
@@ -213,6 +269,16 @@ class RunningAgent final : public Agent {
            own_.short_of_memory != parts_.directory.admin().metrics().gauges().memory_pressure;
   }
 
+  // Adds what other nodes need to watch the moves and the lag of the replica's group.
+  static ReplicaReport with_progress(ReplicaReport report, const LocalReplica& replica) {
+    if (replica.broker() == nullptr) return report;
+    const replica::ClusterStatus status = replica.broker()->cluster()->replication().status();
+    report.loading_snapshot = status.loading_snapshot;
+    report.two_histories = status.problem == replica::Problem::two_histories;
+    report.members = report_members(status);
+    return report;
+  }
+
   // Describes this node and its replicas in `own_`.
   void update_own_report() {
     const Settings& settings = parts_.settings;
@@ -224,7 +290,7 @@ class RunningAgent final : public Agent {
     own_ = {.id = self_,
             .revision = followed_revision(),
             .zone = settings.zone,
-            .standby = settings.standby,
+            .standby = parts_.node.raft->standby && !histories_.is_promoted(self_),
             .short_of_memory = gauges.memory_pressure,
             .replicas_max = settings.replicas_max};
 
@@ -238,7 +304,9 @@ class RunningAgent final : public Agent {
                                              static_cast<double>(gauges.memory_used_bytes));
 
     for (LocalReplica& replica : replicas_)
-      if (auto report = replica.report()) own_.replicas.push_back(*std::move(report));
+      if (auto report = replica.report()) own_.replicas.push_back(with_progress(*std::move(report), replica));
+    for (std::uint32_t group = 1; group < parts_.tenants.count(); ++group)
+      if (histories_.has_aside_copy(group)) own_.aside_groups.push_back(group);
     own_.lacks_key =
         query::EncryptionKeys(parts_.node.cipher, parts_.directory.queries().state()).missing().has_value();
   }
@@ -288,7 +356,7 @@ class RunningAgent final : public Agent {
   }
 
   // On every node, catches up with the map once after the start. On the leader of the directory group, then
-  // stores the balancer's plan or, if the map needs no change, promotes a learner of that group if one is
+  // stores the balancer's plan or, if the map needs no change, changes the voters of that group if that is
   // needed.
   Task<void> lead_directory(Job& job) {
     if (!store_.is_current() && directory_.leader != NodeId{})
@@ -304,6 +372,8 @@ class RunningAgent final : public Agent {
         job.fail("the map was not stored: " + stored.error().error);
     } else if (const NodeId learner = next_directory_voter(next); learner != NodeId{}) {
       co_await change_member(parts_.directory, ChangeKind::promote, learner);
+    } else if (const NodeId voter = next_directory_learner(next); voter != NodeId{}) {
+      co_await change_member(parts_.directory, ChangeKind::demote, voter);
     }
   }
 
@@ -330,7 +400,8 @@ class RunningAgent final : public Agent {
       replica.exclusive_membership = 0;
     else if (replica.exclusive_membership != status.membership.index.value)
       return true;
-    return with_membership(entry, status) != entry || !wanted_changes(now, replica.group(), status).empty();
+    return with_membership(entry, status, histories_.histories(replica.group()), now.members) != entry ||
+           !wanted_changes(now, replica.group(), status).empty();
   }
 
   // As the leader of a group, either records in the map what the membership shows, or makes one membership
@@ -349,7 +420,8 @@ class RunningAgent final : public Agent {
     if (lists_only_members(entry, status.membership)) replica.exclusive_membership = before.value;
 
     Map next = now->map;
-    next.groups[replica.group()] = with_membership(entry, status);
+    next.groups[replica.group()] =
+        with_membership(entry, status, histories_.histories(replica.group()), now->members);
     if (next == now->map) {
       const auto changes = wanted_changes(*now, replica.group(), status);
       for (const replica::MemberChange& change : changes) {
@@ -362,7 +434,7 @@ class RunningAgent final : public Agent {
     // `removed` lets a node delete its files, and `status` may be a tick old. Each removal is therefore
     // requested once more, which succeeds only when Raft has committed a membership without the node.
     for (const Replica& one : next.groups[replica.group()].replicas) {
-      if (one.state != ReplicaState::removed || *entry.on(one.node) == one) continue;
+      if (one.state != ReplicaState::removed || std::ranges::count(entry.replicas, one) > 0) continue;
       if (const bool gone = co_await change_member(group, ChangeKind::remove, one.node); !gone) co_return;
     }
     std::ignore = co_await store(std::move(next));  // the next tick tries again
@@ -370,6 +442,7 @@ class RunningAgent final : public Agent {
 
   Parts parts_;
   const NodeId self_ = parts_.node.raft->self;
+  replica::HistoryStore& histories_ = *parts_.node.raft->histories;
   std::atomic<bool> started_ = false, stopping_ = false, report_due_ = false;
   mutable Mutex mutex_;
   std::shared_ptr<const View> view_ GUARDED_BY(mutex_);
@@ -377,6 +450,7 @@ class RunningAgent final : public Agent {
   // The remaining members are used only on the agent's executor.
   MapStore store_{parts_.directory, parts_.tenants.count(), parts_.executor, parts_.random, parts_.log};
   replica::ClusterStatus directory_;
+  MoveWatch moves_{kStalledReports * parts_.settings.report_us};
   std::deque<LocalReplica> replicas_;  // from group 1 on
   std::vector<bool> busy_ = std::vector<bool>(parts_.tenants.count());
   NodeReport own_;  // the last report that this node has sent

@@ -76,7 +76,7 @@ class Agent {
   struct Parts {
     Settings settings;
     const broker::TenantGroups& tenants;
-    const broker::Settings& node;  // for the data directory, the node's id and its limits
+    const broker::Settings& node;  // for the data directory, the node's id, its histories and its limits
     broker::Broker& directory;
     Host& host;
     disk::Disk& disk;
@@ -101,8 +101,13 @@ class Agent {
   // Starts or cancels the drain of a node, which may be dead. Durable on return, and view() shows it. Errors:
   // not_a_member, conflict (its replicas would not fit; the text says why), and those of a write.
   virtual Task<RequestResult<void>> set_draining(NodeId node, bool draining) = 0;
+  // Starts to move the replica of `group`, from 1 on, and pins the group; see balancer.h. Durable on return,
+  // and view() shows it. Errors: conflict (the text says why), version, and those of a write.
+  virtual Task<RequestResult<void>> move_replica(std::size_t group, NodeId from, NodeId to) = 0;
+  // Lets the balancer move the replicas of `group` again. Errors: those of a write.
+  virtual Task<RequestResult<void>> unpin(std::size_t group) = 0;
   // Returns an error (conflict) if the directory group must not make this change, because it would promote a
-  // standby or remove a node that groups still count on.
+  // standby or a draining node, or remove a node that groups still count on.
   virtual RequestResult<void> check(const replica::MemberChange& change) const = 0;
 };
 

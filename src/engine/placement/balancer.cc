@@ -8,13 +8,16 @@
 #include <tuple>
 
 #include "base/invariant.h"
+#include "machine/model/data_version.h"
+#include "placement/move_watch.h"
 
 namespace queen::placement {
 namespace {
 
 // A smaller replica is not worth moving for its bytes.
 constexpr std::int64_t kBalancedBytesMin = 64 << 20;
-constexpr const char* kLeaderless = "it has no leader; start its nodes, or recover it by force";
+// A swap must narrow the gap between its nodes by kBalancedBytesMin, and by this share of the fuller one.
+constexpr double kSwapShareMin = 0.2;
 
 // The voters of a group, or its learners on the standby nodes. The two tiers move independently, so that the
 // standbys at a second site never delay the voters.
@@ -25,6 +28,12 @@ struct Tier {
 
 struct Size {
   std::uint64_t disk = 0, memory = 0;
+};
+
+// The replica of a tier on one node.
+struct Held {
+  Tier tier;
+  NodeId node;
 };
 
 // The load that a node will have once the moves in the map have ended.
@@ -63,7 +72,10 @@ class Balancer {
 
     for (const bool voters : {true, false})
       for (std::size_t group = 1; group < map_.groups.size(); ++group) tiers_.push_back({group, voters});
-    for (const Tier tier : tiers_) cancel_move_to_draining(tier);
+    for (const Tier tier : tiers_) {
+      cancel_move_to_draining(tier);
+      keep_leaving_replica_for_dead_node(tier);
+    }
     count_loads();
   }
 
@@ -72,6 +84,7 @@ class Balancer {
     for (const Tier tier : tiers_)
       if (std::string why = complete(tier); blocked[tier.group].empty()) blocked[tier.group] = std::move(why);
     while (start_best_move()) continue;
+    for (const bool voters : {true, false}) start_best_swap(voters);
     spread_leaders();
     return {std::move(map_), std::move(blocked)};
   }
@@ -87,6 +100,27 @@ class Balancer {
       start_move({group}, node, to.node);
     }
     return {};
+  }
+
+  RequestResult<Map> move_by_hand(const ManualMove& move) && {
+    const Replica* source = map_.groups[move.group].on(move.from);
+    const Replica* target = map_.groups[move.group].on(move.to);
+    const bool has_source = source != nullptr && source->wanted();
+    if (!has_source && target != nullptr && target->wanted() && map_.is_pinned(move.group))
+      return std::move(map_);
+
+    const Tier tier{.group = move.group, .voters = !has_source || source->voter};
+    std::string why = has_source ? obstacle_to_leaving(tier, move.from)
+                                 : fmt::format("node {} has no replica of it", move.from.value);
+    if (const std::string refusal = why.empty() ? obstacle_to_arriving(tier, move.from, move.to) : "";
+        !refusal.empty())
+      why = fmt::format("node {} {}", move.to.value, refusal);
+    if (!why.empty())
+      return RequestError{ErrorCode::conflict, fmt::format("group {} cannot move: {}", move.group, why)};
+
+    start_move(tier, move.from, move.to);
+    if (!map_.is_pinned(move.group)) map_.pinned.push_back(static_cast<std::uint32_t>(move.group));
+    return std::move(map_);
   }
 
  private:
@@ -109,16 +143,9 @@ class Balancer {
     return node != nullptr && !node->draining && node->standby != tier.voters;
   }
 
-  // Returns why the joining replica on node `id` makes no progress, or an empty text. A stalled move does not
-  // keep the node from receiving another replica.
-  std::string stall_of(std::size_t group, NodeId id) const {
-    const NodeReport* node = view_.report(id);
-    if (node == nullptr)
-      return fmt::format("node {}, which is to get a replica, does not respond; start it or drain it",
-                         id.value);
-    if (const ReplicaReport* replica = node->of(group); replica != nullptr && replica->failed)
-      return fmt::format("its new replica on node {} has failed; repair that node or drain it", id.value);
-    return map_.groups[group].founded && view_.leader(group) == NodeId{} ? kLeaderless : "";
+  bool is_ready(Tier tier, NodeId id) const {
+    const ReplicaReport* replica = view_.replica(tier.group, id);
+    return replica != nullptr && replica->ready;
   }
 
   void count_loads() {
@@ -130,7 +157,8 @@ class Balancer {
         ++load.replicas;
         load.bytes += static_cast<std::int64_t>(size.disk);
         if (replica->state != ReplicaState::joining) continue;
-        load.receiving |= stall_of(tier.group, replica->node).empty();
+        // A failed move does not keep the node from receiving another replica. A slow one does.
+        load.receiving |= failure_of_move(view_, tier.group, replica->node).empty();
         load.incoming = {load.incoming.disk + size.disk, load.incoming.memory + size.memory};
       }
     }
@@ -152,6 +180,20 @@ class Balancer {
     if (!leaving.empty()) leaving.front()->state = ReplicaState::active;
   }
 
+  // A move may be cancelled just after the group has removed the old replica, which is then active in the map
+  // but has to join again. If its node dies and is drained, the leaving replica would wait for it for ever,
+  // so the two change places once more.
+  void keep_leaving_replica_for_dead_node(Tier tier) {
+    const auto is_live = [this](const Replica* one) { return view_.report(one->node) != nullptr; };
+    const auto active = in_state(tier, ReplicaState::active), leaving = in_state(tier, ReplicaState::leaving);
+    if (leaving.empty() || !in_state(tier, ReplicaState::joining).empty()) return;
+    if (!is_live(leaving.front()) || !suits(leaving.front()->node, tier)) return;
+
+    const auto dead = std::ranges::find_if(
+        active, [&](const Replica* one) { return !is_live(one) && !suits(one->node, tier); });
+    if (dead != active.end()) std::swap((*dead)->state, leaving.front()->state);
+  }
+
   // Returns how many replicas of the tier, other than that of `leaving`, are in the zone of `id`.
   std::int64_t zone_mates(Tier tier, NodeId id, NodeId leaving) {
     const NodeEntry* node = map_.node(id);
@@ -169,8 +211,8 @@ class Balancer {
     if (report == nullptr) return "does not respond";
     if (report->lacks_key) return "lacks an encryption key, which its /health names";
     if (const Replica* old = map_.groups[group].on(id);
-        old != nullptr && old->state == ReplicaState::orphaned)
-      return fmt::format("has an orphaned replica; delete its groups/g{}", group);
+        old != nullptr && old->state == ReplicaState::orphaned && report->of(group) != nullptr)
+      return "has not yet set aside its former copy of the group; see its log";
 
     const Load& load = loads_[id];
     if (load.replicas >= report->replicas_max)
@@ -230,7 +272,36 @@ class Balancer {
 
   bool can_receive(Tier tier, NodeId id) {
     const GroupEntry& entry = map_.groups[tier.group];
-    return id != NodeId{} && entry.on(id) == nullptr && (!entry.founded || !loads_[id].receiving);
+    if (id == NodeId{} || (entry.founded && loads_[id].receiving)) return false;
+    // A copy that is set aside lies outside the group's directory, so a new replica does not touch it.
+    const Replica* old = entry.on(id);
+    return old == nullptr ||
+           (old->state == ReplicaState::orphaned && view_.replica(tier.group, id) == nullptr);
+  }
+
+  // Returns why the replica on `from` cannot start to move now, or an empty text. `from` itself may be dead.
+  std::string obstacle_to_leaving(Tier tier, NodeId from) {
+    if (view_.leader(tier.group) == NodeId{} || map_.groups[tier.group].cluster_id == 0) return kLeaderless;
+    if (is_moving(tier)) return "one of its replicas is moving; wait for that";
+    for (const Replica* other : wanted(tier))
+      if (other->node != from && !is_ready(tier, other->node))
+        return fmt::format("its replica on node {} is not ready; repair or move that one first",
+                           other->node.value);
+    return {};
+  }
+
+  // Returns why node `to` cannot take the replica of `from` now, or an empty text.
+  std::string obstacle_to_arriving(Tier tier, NodeId from, NodeId to) {
+    const NodeEntry* node = map_.node(to);
+    if (node == nullptr) return "is not in the cluster";
+    if (node->draining) return "is draining";
+    if (!suits(to, tier)) return tier.voters ? "is a standby, and takes no voter" : "is not a standby";
+
+    const Replica* held = map_.groups[tier.group].on(to);
+    if (held != nullptr && held->may_be_member()) return "already has a replica of it";
+    if (zone_mates(tier, to, from) > zone_mates(tier, from, from)) return "is in the zone of another replica";
+    if (std::string refusal = refusal_of(to, tier.group); !refusal.empty()) return refusal;
+    return can_receive(tier, to) ? "" : "is receiving or deleting a replica; wait for that";
   }
 
   // Marks the replica on `from` as leaving, and adds a joining one on `to`. Either node may be 0, to only add
@@ -275,7 +346,7 @@ class Balancer {
   std::string complete(Tier tier) {
     const GroupEntry& entry = map_.groups[tier.group];
     for (const Replica* joining : in_state(tier, ReplicaState::joining))
-      if (std::string stall = stall_of(tier.group, joining->node); !stall.empty()) return stall;
+      if (std::string stall = stall_of_move(view_, tier.group, joining->node); !stall.empty()) return stall;
     if (is_moving(tier)) return {};
     if (!entry.founded) return tier.voters ? choose_founders(tier) : "";
     if (view_.leader(tier.group) == NodeId{} || entry.cluster_id == 0) return kLeaderless;
@@ -304,13 +375,12 @@ class Balancer {
     return to.refusal;
   }
 
-  // Returns true if the tier is complete and all its replicas are ready. Any other tier is not moved just for
-  // balance, because a failure during the move could cost it its majority.
+  // Returns true if the tier is complete and not pinned, and all its replicas are ready. An unsound tier is
+  // not moved just for balance, because a failure during the move could cost it its majority.
   bool may_balance(Tier tier) {
+    if (map_.is_pinned(tier.group)) return false;
     const auto is_sound = [&](const Replica* replica) {
-      const NodeReport* node = view_.report(replica->node);
-      return suits(replica->node, tier) && node != nullptr && node->of(tier.group) != nullptr &&
-             node->of(tier.group)->ready;
+      return suits(replica->node, tier) && is_ready(tier, replica->node);
     };
     const auto held = wanted(tier);
     return !is_moving(tier) && held.size() == (tier.voters ? view_.replicas : 1) &&
@@ -346,6 +416,48 @@ class Balancer {
     return best.has_value();
   }
 
+  // Returns by how many bytes a swap would narrow the gap between the two nodes, or 0 if it is not worth two
+  // copies. A positive result implies that the sum of the squares of their bytes falls.
+  std::int64_t gain_of_swap(Held large, Held small) {
+    const std::int64_t shifted = static_cast<std::int64_t>(sizes_[large.tier.group].disk) -
+                                 static_cast<std::int64_t>(sizes_[small.tier.group].disk);
+    const std::int64_t fuller = loads_[large.node].bytes, gap = fuller - loads_[small.node].bytes;
+    const std::int64_t gain = gap - std::abs(gap - 2 * shifted);
+    const bool pays =
+        gain >= kBalancedBytesMin && static_cast<double>(gain) >= kSwapShareMin * static_cast<double>(fuller);
+    return pays ? gain : 0;
+  }
+
+  // Starts the swap of voters, or of learners, that evens out the bytes most. It waits until none of them is
+  // moving, because a node that is only busy may be due for a plain move, which takes one copy instead of
+  // two.
+  void start_best_swap(bool voters) {
+    std::vector<Held> movable;
+    for (const Tier tier : tiers_) {
+      if (tier.voters != voters) continue;
+      if (is_moving(tier)) return;
+      if (!may_balance(tier)) continue;
+      for (const Replica* replica : wanted(tier)) movable.push_back({.tier = tier, .node = replica->node});
+    }
+
+    std::int64_t best_gain = 0;
+    std::pair<Held, Held> best;
+    for (const Held large : movable) {
+      for (const Held small : movable) {
+        const std::int64_t gain = gain_of_swap(large, small);
+        if (gain <= best_gain || !obstacle_to_arriving(large.tier, large.node, small.node).empty() ||
+            !obstacle_to_arriving(small.tier, small.node, large.node).empty())
+          continue;
+        best_gain = gain;
+        best = {large, small};
+      }
+    }
+
+    if (best_gain == 0) return;
+    start_move(best.first.tier, best.first.node, best.second.node);
+    start_move(best.second.tier, best.second.node, best.first.node);
+  }
+
   // Evens out the preferred leaders. While any voter is moving, a group changes its preferred leader only if
   // that node's replica is no longer active.
   void spread_leaders() {
@@ -374,6 +486,29 @@ class Balancer {
   std::map<NodeId, Load> loads_;
 };
 
+// The members of the directory group, by what may become of their votes.
+struct DirectoryMembers {
+  explicit DirectoryMembers(const View& view) {
+    for (const NodeEntry& node : view.map.nodes) {
+      // A node reports a revision once it has caught up with the directory group.
+      const NodeReport* report = view.report(node.id);
+      const bool is_fit = report != nullptr && report->revision != 0 && !report->standby;
+      if (view.votes(node.id))
+        (node.draining ? draining : staying).push_back(&node);
+      else if (is_fit && !node.draining && !node.standby)
+        candidates.push_back(&node);
+    }
+  }
+  std::size_t voters() const { return staying.size() + draining.size(); }
+
+  std::vector<const NodeEntry*> staying, draining;  // the voters
+  std::vector<const NodeEntry*> candidates;         // the learners that could vote
+};
+
+bool can_demote(const View& view) {
+  return view.data_version >= machine::kHistoriesVersion;
+}
+
 }  // namespace
 
 Plan plan(const View& view) {
@@ -388,21 +523,48 @@ std::string obstacle_to_drain(View view, NodeId node) {
   return balancer.evacuate(node);
 }
 
-NodeId next_directory_voter(const View& view) {
-  std::vector<const NodeEntry*> voters, learners;
-  for (const NodeEntry& node : view.map.nodes) {
-    if (node.draining || node.standby) continue;
-    if (std::ranges::count(view.voters, node.id) > 0)
-      voters.push_back(&node);
-    else if (const NodeReport* report = view.report(node.id); report != nullptr && !report->standby)
-      learners.push_back(&node);
-  }
+RequestResult<Map> with_manual_move(const View& view, const ManualMove& move) {
+  return Balancer(view).move_by_hand(move);
+}
 
-  if (voters.size() >= view.replicas || learners.empty()) return {};
-  return std::ranges::min(
-             learners, {},
-             [&](const NodeEntry* node) { return std::ranges::count(voters, node->zone, &NodeEntry::zone); })
-      ->id;
+NodeId next_directory_voter(const View& view) {
+  const DirectoryMembers members(view);
+  const bool is_odd = members.voters() % 2 == 1;
+  const bool replaces = !members.draining.empty() && is_odd;
+  const bool grows = members.draining.empty() && members.voters() < view.replicas &&
+                     (!is_odd || members.candidates.size() > 1);
+  if (members.candidates.empty() || !(replaces || grows)) return {};
+
+  const auto voters_in_zone = [&](const NodeEntry* node) {
+    return std::ranges::count(members.staying, node->zone, &NodeEntry::zone);
+  };
+  return std::ranges::min(members.candidates, {}, voters_in_zone)->id;
+}
+
+NodeId next_directory_learner(const View& view) {
+  const DirectoryMembers members(view);
+  const bool is_replaced = members.voters() % 2 == 0;
+  const bool is_spare = members.voters() > view.replicas && members.candidates.empty();
+  if (members.draining.empty() || !(is_replaced || is_spare) || !can_demote(view)) return {};
+
+  // A dead voter goes first, so that a majority stays live. This node goes last, because it leads.
+  const auto order = [&](const NodeEntry* node) {
+    return std::pair(view.report(node->id) != nullptr, node->id == view.self);
+  };
+  return std::ranges::min(members.draining, {}, order)->id;
+}
+
+bool is_drained(const View& view, const NodeEntry& node) {
+  // A dead node cannot delete its files. It also keeps the data version from being raised, so if its vote
+  // cannot be taken yet, it never will be.
+  const bool live = view.report(node.id) != nullptr;
+  const bool holds_replica = std::ranges::any_of(view.map.groups, [&](const GroupEntry& group) {
+    const Replica* replica = group.on(node.id);
+    if (replica == nullptr || replica->state == ReplicaState::orphaned) return false;
+    return live || replica->may_be_member();
+  });
+  const bool holds_vote = view.votes(node.id) && (live || can_demote(view));
+  return node.draining && !holds_replica && !holds_vote;
 }
 
 }  // namespace queen::placement

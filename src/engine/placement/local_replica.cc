@@ -7,7 +7,6 @@
 #include "broker/quota/held_memory.h"
 #include "broker/settings.h"
 #include "broker/tenant_groups.h"
-#include "config/address.h"
 #include "disk/paths.h"
 #include "replica/raft/snapshot/file_tree.h"
 
@@ -31,7 +30,7 @@ bool LocalReplica::finds_files() const {
 
 std::optional<Task<void>> LocalReplica::next_step(const View& view, bool current) {
   const Replica* own = view.map.groups[group_].on(view.self);
-  return broker_ == nullptr ? step_while_closed(view, own, current) : step_while_open(view, own);
+  return broker_ == nullptr ? step_while_closed(view, own, current) : step_while_open(view, own, current);
 }
 
 std::optional<Task<void>> LocalReplica::step_while_closed(const View& view, const Replica* own,
@@ -40,22 +39,30 @@ std::optional<Task<void>> LocalReplica::step_while_closed(const View& view, cons
 
   // Reopening the files of a founded group creates nothing, so it need not wait for a current map.
   const GroupEntry& entry = view.map.groups[group_];
-  const bool reopens = has_files_ && entry.founded;
-  if (should_run(entry, own) && (current || reopens)) return open(view.map);
+  const bool reopens = (has_files_ && entry.founded) || histories_.has_work_for_boot(group_);
+  const bool is_recorded = has_files_ && histories_.history_of_files(group_).has_value();
+  if (should_run(entry, own)) {
+    if (current || reopens || is_recorded) return open(view.map);
+    return std::nullopt;
+  }
 
-  const bool removed = own != nullptr && own->state == ReplicaState::removed;
+  // An `orphaned` node has files here only after it has set its copy aside, and they are empty.
+  const bool removed = own != nullptr && !own->may_be_member();
   if (current && has_files_ && removed) return remove();
   return std::nullopt;
 }
 
-std::optional<Task<void>> LocalReplica::step_while_open(const View& view, const Replica* own) {
+std::optional<Task<void>> LocalReplica::step_while_open(const View& view, const Replica* own, bool current) {
   const GroupEntry& entry = view.map.groups[group_];
+  history_ = replica::HistoryId{broker_->cluster()->replication().status().membership.cluster_id};
+  if (current && is_left_out(entry, own)) histories_.displace(group_);
+
   const bool leaves = own != nullptr && own->state == ReplicaState::leaving;
 
   // A host serves a replica once for each open(). If a move is cancelled after the release, the replica is
   // therefore closed and opened again.
   const bool released_but_stays = service_ == Service::released && !leaves;
-  if (!should_run(entry, own) || snapshot_staged_ || released_but_stays)
+  if (!should_run(entry, own) || must_reopen_ || released_but_stays)
     return service_ == Service::serving ? release() : close();
 
   if (leaves && service_ != Service::released && others_serve(view)) return release();
@@ -64,11 +71,29 @@ std::optional<Task<void>> LocalReplica::step_while_open(const View& view, const 
 }
 
 bool LocalReplica::should_run(const GroupEntry& entry, const Replica* own) const {
-  if (own != nullptr) return own->may_be_member();
-  // After a restore or a forced recovery of the directory group, the map lists no replicas. Every node that
-  // has files of the group then runs them, so that the group elects a leader, which records its members
-  // again.
-  return has_files_ && entry.founded && entry.replicas.empty();
+  if ((own != nullptr && own->may_be_member()) || histories_.has_work_for_boot(group_)) return true;
+  if (!has_files_) return false;
+
+  // After a restore or a recovery of the directory group, the map lists no replicas. Every node that has
+  // files of the group then runs them, so that the group elects a leader, which records its members again.
+  if (entry.founded && entry.replicas.empty()) return true;
+  return !has_only_files_of(entry, own);
+}
+
+// Returns true if the map's word on this node covers all that its files hold. Release 0.2 left the files of
+// an `orphaned` replica in place.
+bool LocalReplica::has_only_files_of(const GroupEntry& entry, const Replica* own) const {
+  if (!history_) return false;
+  const bool orphaned = own != nullptr && own->state == ReplicaState::orphaned;
+  return *history_ == replica::HistoryId{} || (history_->value == entry.cluster_id && !orphaned);
+}
+
+// Returns true for files that the map neither wants nor covers, and that no plan has made the group's new
+// history: an abandoned founding, or a copy that a recovery of release 0.2 has left out.
+bool LocalReplica::is_left_out(const GroupEntry& entry, const Replica* own) const {
+  if (own == nullptr || own->may_be_member() || entry.cluster_id == 0 || has_only_files_of(entry, own))
+    return false;
+  return history_->value == entry.cluster_id || histories_.histories(group_).find(*history_) == nullptr;
 }
 
 bool LocalReplica::others_serve(const View& view) const {
@@ -107,17 +132,26 @@ Task<void> LocalReplica::open(Map map) {
   std::vector<replica::Peer> peers;
   for (const NodeEntry& node : map.nodes)
     if (const Replica* replica = entry.on(node.id); replica != nullptr && replica->may_be_member())
-      peers.push_back(
-          {node.id, config::add_to_port(node.raft_address, group_).value_or(""), node.http_address});
+      peers.push_back({node.id, node.raft_address, node.http_address});
 
-  const std::function adapt = [this, peers, founded = entry.founded](broker::Settings& settings) {
+  const Replica* listed = entry.on(parts_.node.raft->self);
+  const bool founds = !entry.founded && listed != nullptr && listed->may_be_member();
+
+  const std::function adapt = [this, peers, founds](broker::Settings& settings) {
     replica::RaftSettings& raft = *settings.raft;
     // A replica of a founded group only joins, or nodes that have lost their disks could found it again.
-    raft.join = founded;
+    raft.join = !founds;
+    raft.first_directory_id = 0;
     if (const auto* own = find_by(peers, &replica::Peer::id, raft.self);
         own != nullptr && !own->raft_address.empty())
       raft.peers = peers;
-    raft.on_snapshot_staged = [this] { snapshot_staged_ = true; };
+    raft.on_snapshot_staged = raft.on_history_changed = [this] { must_reopen_ = true; };
+    // A founding may be abandoned until the map has recorded it.
+    raft.is_established = [this](std::uint64_t cluster_id) {
+      const auto view = agent_.view();
+      const GroupEntry& now = view->map.groups[group_];
+      return now.founded && (now.cluster_id == cluster_id || now.cluster_id == 0);
+    };
     raft.preferred_leader = [this] { return agent_.view()->map.groups[group_].preferred_leader; };
     settings.memory.short_voter = [this] { return short_voter(); };
     settings.only_members_have_files = [this](EntryIndex index) {
@@ -128,7 +162,10 @@ Task<void> LocalReplica::open(Map map) {
   has_files_ = changing_files_ = true;
   const auto opened = co_await return_to(parts_.executor, parts_.host.open(group_, adapt));
   changing_files_ = false;
-  if (!opened) co_return fail("replica_not_opened", opened.error());
+  if (!opened) {
+    histories_.on_not_opened(group_);
+    co_return fail("replica_not_opened", opened.error());
+  }
 
   broker_ = *opened;
   failure_.clear();
@@ -157,8 +194,10 @@ Task<void> LocalReplica::close() {
 
   broker_ = nullptr;
   co_await return_to(parts_.executor, parts_.host.close(group_));
+  histories_.on_closed(group_);
   service_ = Service::none;
-  snapshot_staged_ = false;
+  // A snapshot may have arrived for an empty replica, so its history is known only after the next opening.
+  if (must_reopen_.exchange(false)) history_ = histories_.history_of_files(group_);
   exclusive_membership = 0;
   log_.info("replica_closed");
 }
@@ -167,10 +206,12 @@ Task<void> LocalReplica::remove() {
   INVARIANT(broker_ == nullptr, "the files of group {} are deleted while its replica is open", group_);
 
   changing_files_ = true;
-  const Status removed = co_await remove_files();
+  Status removed = histories_.forget_copy(group_);
+  if (removed) removed = co_await remove_files();
   changing_files_ = false;
   if (!removed) co_return fail("replica_not_deleted", removed.error());
   has_files_ = finds_files();
+  history_ = replica::HistoryId{};
   failure_.clear();
   log_.info("replica_deleted");
 }
@@ -197,6 +238,8 @@ void LocalReplica::fail(std::string_view event, const Error& error) {
 std::optional<ReplicaReport> LocalReplica::report() {
   // An operator may have deleted the files of a closed replica.
   if (has_files_ && broker_ == nullptr && !changing_files_) has_files_ = finds_files();
+  if (!has_files_ && histories_.history_of_files(group_))
+    ignore(histories_.forget_copy(group_), "the next report tries again");
   if (!has_files_) return std::nullopt;
 
   ReplicaReport out{

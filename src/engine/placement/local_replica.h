@@ -16,12 +16,17 @@
 // Files are created or deleted only on a map that is known to be current; agent.h explains why. A replica of
 // a founded group is always opened to join it. Otherwise nodes that have lost their disks could found a
 // second, empty group under the same number.
+//
+// The map speaks only of the history that it names, and it may lag behind a recovery. Files of any other
+// history are therefore never deleted, whatever the map says. They are opened, and then either serve as the
+// group's new history or are set aside; see replica/histories/history_store.h.
 #pragma once
 
 #include <atomic>
 
 #include "placement/agent.h"
 #include "replica/cluster.h"
+#include "replica/histories/history_store.h"
 
 namespace queen::placement {
 
@@ -49,8 +54,10 @@ class LocalReplica {
 
   // `own` is the map's entry for this replica, or null.
   std::optional<Task<void>> step_while_closed(const View& view, const Replica* own, bool current);
-  std::optional<Task<void>> step_while_open(const View& view, const Replica* own);
+  std::optional<Task<void>> step_while_open(const View& view, const Replica* own, bool current);
   bool should_run(const GroupEntry& entry, const Replica* own) const;
+  bool has_only_files_of(const GroupEntry& entry, const Replica* own) const;
+  bool is_left_out(const GroupEntry& entry, const Replica* own) const;
   bool others_serve(const View& view) const;
   bool may_serve(const GroupEntry& entry) const;
   NodeId short_voter() const;
@@ -68,10 +75,13 @@ class LocalReplica {
   const std::size_t group_;
   const std::string directory_, trash_;
   Logger log_;
+  replica::HistoryStore& histories_ = *parts_.node.raft->histories;
+  // The history of the files, which is 0 if they are empty; nullopt if only opening them can tell.
+  std::optional<replica::HistoryId> history_ = histories_.history_of_files(group_);
   broker::Broker* broker_ = nullptr;
   Service service_ = Service::none;
   bool has_files_ = finds_files(), changing_files_ = false;
-  std::atomic<bool> snapshot_staged_ = false;
+  std::atomic<bool> must_reopen_ = false;  // the replica has halted, and its next boot has work to do
   std::string failure_;
   std::int64_t retry_us_ = INT64_MIN;
 };

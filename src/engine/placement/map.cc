@@ -4,6 +4,11 @@
 
 namespace queen::placement {
 
+const ReplicaReport* View::replica(std::size_t group, NodeId id) const {
+  const NodeReport* node = report(id);
+  return node != nullptr ? node->of(group) : nullptr;
+}
+
 std::vector<NodeId> View::servers(std::size_t group) const {
   std::vector<NodeId> out;
   for (const NodeReport& node : reports)

@@ -28,8 +28,8 @@ enum class ReplicaState : std::uint8_t {
   active,   // wanted, and a member
   leaving,  // not wanted, and may still be a member
   removed,  // the group has committed its removal, so its node deletes it
-  // A forced recovery has left the replica out. It may have writes that the group lacks, so only an operator
-  // deletes it.
+  // The node is no member, but has set aside a copy of the group. The copy may have writes that the group
+  // lacks, so only an operator deletes it.
   orphaned,
 };
 BOOST_DESCRIBE_ENUM(ReplicaState, joining, active, leaving, removed, orphaned)
@@ -65,17 +65,31 @@ struct GroupEntry {
 BOOST_DESCRIBE_STRUCT(GroupEntry, (), (founded, cluster_id, replicas, preferred_leader))
 
 struct Map {
+  static constexpr std::size_t kOriginalFields = 3;
   std::uint64_t revision = 0;  // grows with every change; 0 = there is no map yet
-  // The cluster id of the directory group when the map was written. A restore or a forced recovery gives that
+  // The cluster id of the directory group when the map was written. A restore or a recovery gives that
   // group a new id, which shows that the stored map may be out of date.
   std::uint64_t cluster_id = 0;
   std::vector<NodeEntry> nodes{};    // by ascending id
   std::vector<GroupEntry> groups{};  // by group number; the directory group's entry is empty
+  // The groups that an operator has moved by hand. None of their replicas is moved for balance.
+  std::vector<std::uint32_t> pinned{};
 
+  bool is_pinned(std::size_t group) const { return std::ranges::count(pinned, group) > 0; }
   const NodeEntry* node(NodeId id) const { return find_by(nodes, &NodeEntry::id, id); }
   bool operator==(const Map&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(Map, (), (cluster_id, nodes, groups))
+BOOST_DESCRIBE_STRUCT(Map, (), (cluster_id, nodes, groups, pinned))
+
+// How far a member of a group is behind, as another replica of the group knows it.
+struct MemberReport {
+  NodeId node;
+  bool live = false;  // it responds to the group's leader
+  bool no_copy = false;
+  std::uint64_t lag_entries = 0;
+  std::int64_t lag_us = 0;
+};
+BOOST_DESCRIBE_STRUCT(MemberReport, (), (node, live, no_copy, lag_entries, lag_us))
 
 // A replica that has files on a node.
 struct ReplicaReport {
@@ -87,9 +101,15 @@ struct ReplicaReport {
   std::uint64_t disk_bytes = 0, memory_bytes = 0;  // the sizes of its logs and of its rows
   std::string problem{};                           // for the operator; empty = none
   bool failed = false;                             // the replica could not be opened, or has stopped
+  bool loading_snapshot = false;
+  bool two_histories = false;           // it has stopped until an operator chooses a history
+  std::vector<MemberReport> members{};  // empty until the replica has heard from a leader
+
+  const MemberReport* member(NodeId id) const { return find_by(members, &MemberReport::node, id); }
 };
 BOOST_DESCRIBE_STRUCT(ReplicaReport, (),
-                      (group, serving, ready, leads, term, disk_bytes, memory_bytes, problem, failed))
+                      (group, serving, ready, leads, term, disk_bytes, memory_bytes, problem, failed,
+                       loading_snapshot, two_histories, members))
 
 // What each node tells all others at intervals.
 struct NodeReport {
@@ -100,13 +120,14 @@ struct NodeReport {
   std::uint32_t replicas_max = 0;
   std::uint64_t disk_room_bytes = 0, memory_room_bytes = 0;  // below the disk and memory limits
   std::vector<ReplicaReport> replicas{};
-  bool lacks_key = false;  // the node lacks an encryption key that the cluster uses
+  bool lacks_key = false;                     // the node lacks an encryption key that the cluster uses
+  std::vector<std::uint32_t> aside_groups{};  // the groups of which the node has set aside a copy
 
   const ReplicaReport* of(std::size_t group) const { return find_by(replicas, &ReplicaReport::group, group); }
 };
 BOOST_DESCRIBE_STRUCT(NodeReport, (),
                       (id, revision, zone, standby, short_of_memory, replicas_max, disk_room_bytes,
-                       memory_room_bytes, replicas, lacks_key))
+                       memory_room_bytes, replicas, lacks_key, aside_groups))
 
 // The cluster as one node sees it.
 struct View {
@@ -115,9 +136,15 @@ struct View {
   Map map{};                                // has an entry for every group
   std::vector<NodeId> members{}, voters{};  // of the directory group
   std::vector<NodeReport> reports{};        // of the live nodes, this one included
+  std::uint32_t data_version = 0;           // of the directory group
+  // The joining replicas, as group and node, that have long made no progress; see move_watch.h.
+  std::vector<std::pair<std::size_t, NodeId>> stalled{};
 
   // Returns null unless the node is live.
   const NodeReport* report(NodeId id) const { return find_by(reports, &NodeReport::id, id); }
+  // Returns null unless the node is live and has files of the group.
+  const ReplicaReport* replica(std::size_t group, NodeId id) const;
+  bool votes(NodeId id) const { return std::ranges::count(voters, id) > 0; }
   // Returns the nodes that serve `group`, the best for a request first. Ready replicas come first, and then
   // nodes with all encryption keys. Among equals the order is this node, the leader, the other voters, the
   // standbys.

@@ -49,7 +49,7 @@ void MapStore::refresh(std::uint64_t cluster_id) {
 
   map_ = *std::move(stored);
   map_.revision = page.rows.front().row.version;
-  // A map from before a restore or a forced recovery may list the wrong replicas. The groups stay founded, so
+  // A map from before a restore or a recovery may list the wrong replicas. The groups stay founded, so
   // that no node founds one of them a second time.
   if (std::exchange(map_.cluster_id, cluster_id) != cluster_id)
     std::fill(map_.groups.begin() + 1, map_.groups.end(), GroupEntry{.founded = true});

@@ -19,7 +19,7 @@ class MapStore {
   MapStore(broker::Broker& directory, std::size_t groups, Executor& executor, Random& random, Logger log);
 
   // Returns the map as of the last refresh(). It never goes back while the process runs. If the map was
-  // stored before a restore or a forced recovery of the directory group, its replicas are left out, and the
+  // stored before a restore or a recovery of the directory group, its replicas are left out, and the
   // leaders of the groups record them again.
   const Map& map() const { return map_; }
   // Returns whether the map is at least as new as any that this node saw before it started.

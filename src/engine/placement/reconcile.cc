@@ -2,8 +2,6 @@
 
 #include <optional>
 
-#include "config/address.h"
-
 namespace queen::placement {
 namespace {
 
@@ -38,11 +36,10 @@ std::vector<replica::MemberChange> learner_additions(const View& view, std::size
     const NodeEntry* node = view.map.node(listed.node);
     if (node == nullptr || reported_replica(view, group, listed.node) == nullptr) continue;
 
-    replica::MemberChange addition{
-        .kind = replica::MemberChange::Kind::add_learner,
-        .ids = {node->id},
-        .raft_address = config::add_to_port(node->raft_address, group).value_or(""),
-        .http_address = node->http_address};
+    replica::MemberChange addition{.kind = replica::MemberChange::Kind::add_learner,
+                                   .ids = {node->id},
+                                   .raft_address = node->raft_address,
+                                   .http_address = node->http_address};
     additions.insert(listed.voter ? additions.begin() : additions.end(), std::move(addition));
   }
   return additions;
@@ -94,37 +91,59 @@ std::optional<std::vector<NodeId>> voters_to_set(const View& view, std::size_t g
   return voters;
 }
 
-// Drops the former replicas whose files are gone, and lists files that the map does not know as orphaned.
-// Only a report on the current revision of the map counts: a node that follows an older map may still create
-// a replica.
+// Records what the nodes outside the group still have of it. Only a report on the current revision of the map
+// counts: a node that follows an older map may still create a replica.
 void track_files(const View& view, std::size_t group, GroupEntry& entry) {
   std::erase_if(entry.replicas, [&](const Replica& replica) {
-    const NodeReport* report = view.report(replica.node);
-    const bool deleted =
-        report != nullptr && report->revision == view.map.revision && report->of(group) == nullptr;
-    return !replica.may_be_member() && (deleted || std::ranges::count(view.members, replica.node) == 0);
+    return !replica.may_be_member() && std::ranges::count(view.members, replica.node) == 0;
   });
 
-  for (const NodeReport& report : view.reports)
-    if (entry.cluster_id != 0 && report.revision == view.map.revision && report.of(group) != nullptr &&
-        entry.on(report.id) == nullptr)
-      entry.replicas.push_back({.node = report.id, .voter = false, .state = ReplicaState::orphaned});
+  for (const NodeReport& report : view.reports) {
+    if (report.revision != view.map.revision) continue;
+    Replica* listed = find_by(entry.replicas, &Replica::node, report.id);
+    const bool has_files = report.of(group) != nullptr;
+    const bool has_aside = std::ranges::count(report.aside_groups, group) > 0;
+
+    if (listed == nullptr) {
+      // Files that the map does not know take the usual way out, on which the leader confirms the removal.
+      if (entry.cluster_id != 0 && (has_files || has_aside))
+        entry.replicas.push_back({.node = report.id,
+                                  .voter = !report.standby,
+                                  .state = has_files ? ReplicaState::leaving : ReplicaState::orphaned});
+    } else if (!listed->may_be_member() && !has_files) {
+      listed->state = ReplicaState::orphaned;
+      if (!has_aside) std::erase(entry.replicas, Replica(*listed));
+    }
+  }
 }
 
-// Records the cluster id and the members of a group that was founded or recovered. The replicas outside that
-// membership become orphaned. A leader whose own replica the map does not list as a member changes nothing,
-// so an orphaned replica cannot take the group back.
-GroupEntry adopted(GroupEntry entry, const replica::ClusterStatus& status) {
+// Returns true if the leader's history may take the place of the one that the map names. Only a confirmed
+// plan displaces a history, so a copy that was left out cannot take its group back.
+bool may_claim(const GroupEntry& entry, const replica::ClusterStatus& status,
+               const replica::Histories& histories) {
+  const bool is_live = histories.is_live(replica::HistoryId{status.membership.cluster_id});
+  if (entry.cluster_id != 0) return is_live && histories.is_given_up(replica::HistoryId{entry.cluster_id});
+
+  // The group has just been founded, or the map has forgotten its replicas.
   const Replica* own = entry.on(status.self);
-  const bool may_claim = own != nullptr ? own->may_be_member() : entry.replicas.empty();
-  if (!may_claim) return entry;
+  return is_live || (own != nullptr ? own->may_be_member() : entry.replicas.empty());
+}
+
+// Records the cluster id and the members of a group that was founded or recovered.
+GroupEntry adopted(GroupEntry entry, const replica::ClusterStatus& status, const std::vector<NodeId>& nodes) {
+  // If the map has forgotten the group's replicas, any node may have files of it. Erasures must wait for each
+  // until it has reported that it has none, or has been removed from the cluster.
+  const bool forgotten = entry.founded && entry.cluster_id == 0;
+  for (const NodeId node : nodes)
+    if (forgotten && entry.on(node) == nullptr)
+      entry.replicas.push_back({.node = node, .state = ReplicaState::removed});
 
   entry.founded = true;
   entry.cluster_id = status.membership.cluster_id;
   std::erase_if(entry.replicas,
                 [&](const Replica& one) { return status.membership.find(one.node) != nullptr; });
   for (Replica& replica : entry.replicas)
-    if (replica.may_be_member()) replica.state = ReplicaState::orphaned;
+    if (replica.may_be_member()) replica.state = ReplicaState::removed;
   for (const replica::Member& member : status.membership.members)
     entry.replicas.push_back({member.id, member.voter, ReplicaState::active});
   return entry;
@@ -147,7 +166,7 @@ Map with_reports(const View& view, const replica::Membership& directory) {
 
   for (std::size_t group = 1; group < map.groups.size(); ++group) track_files(view, group, map.groups[group]);
 
-  // A node stays in the map while a group lists a replica on it, even if a forced recovery has left the node
+  // A node stays in the map while a group lists a replica on it, even if a recovery has left the node
   // out of the directory group.
   for (const GroupEntry& group : map.groups)
     for (const Replica& replica : group.replicas)
@@ -162,8 +181,11 @@ Map with_reports(const View& view, const replica::Membership& directory) {
   return map;
 }
 
-GroupEntry with_membership(GroupEntry entry, const replica::ClusterStatus& status) {
-  if (entry.cluster_id != status.membership.cluster_id) return adopted(std::move(entry), status);
+GroupEntry with_membership(GroupEntry entry, const replica::ClusterStatus& status,
+                           const replica::Histories& histories, const std::vector<NodeId>& nodes) {
+  if (entry.cluster_id != status.membership.cluster_id)
+    return may_claim(entry, status, histories) ? adopted(entry, status, nodes) : entry;
+
   for (Replica& replica : entry.replicas) {
     const replica::Member* member = status.membership.find(replica.node);
     if (replica.state == ReplicaState::leaving && member == nullptr) replica.state = ReplicaState::removed;

@@ -17,13 +17,15 @@
 // replica. It returns set_voters(2, 3, 4) once node 4 has loaded its snapshot and node 1 has stopped serving.
 // The group therefore never counts on an empty voter, and no request is cut off.
 //
-// After a forced recovery, the leader has another cluster id than the map. with_membership() then records the
-// leader's members. The other replicas become `orphaned` and keep their files, which may hold writes that the
-// recovered group lacks.
+// After a recovery, the leader has another cluster id than the map. Once the map's history is given up,
+// with_membership() records the leader's members, and the other replicas become `removed`. That deletes no
+// copy of the former history, which its node sets aside instead (local_replica.h). The map then lists that
+// node as `orphaned`, so that erasures wait for the copy.
 #pragma once
 
 #include "placement/map.h"
 #include "replica/cluster.h"
+#include "replica/histories/histories.h"
 
 namespace queen::placement {
 
@@ -32,8 +34,10 @@ namespace queen::placement {
 Map with_reports(const View& view, const replica::Membership& directory);
 
 // Returns `entry`, updated with the `status` of the group's leader. It records the moves that have ended, or
-// the members of a group that has just been founded or recovered.
-GroupEntry with_membership(GroupEntry entry, const replica::ClusterStatus& status);
+// the members of a group that has just been founded or recovered. `histories` are those that the leader
+// knows, and `nodes` the members of the directory group.
+GroupEntry with_membership(GroupEntry entry, const replica::ClusterStatus& status,
+                           const replica::Histories& histories, const std::vector<NodeId>& nodes = {});
 
 // Returns the membership changes that the leader of `group` can make now, the most urgent first.
 std::vector<replica::MemberChange> wanted_changes(const View& view, std::size_t group,

@@ -2,7 +2,6 @@
 #include "placement/relay.h"
 
 #include "base/metrics_page.h"
-#include "config/address.h"
 #include "placement/relay_link.h"
 #include "wire/binary.h"
 
@@ -23,6 +22,14 @@ class LinkedRelay final : public Relay {
     const auto view = parts_.view();
     const std::vector<NodeId> servers = view->servers(group);
     return servers.empty() || servers.front() != view->self;
+  }
+
+  bool is_ready(std::size_t group) const override {
+    const auto view = parts_.view();
+    return std::ranges::any_of(view->reports, [group](const NodeReport& node) {
+      const ReplicaReport* replica = node.of(group);
+      return replica != nullptr && replica->ready;
+    });
   }
 
   Task<RequestResult<Response>> call(Call call) override {
@@ -176,8 +183,7 @@ class LinkedRelay final : public Relay {
     if (const std::pair current(view.map.cluster_id, view.map.revision);
         std::exchange(followed_, current) != current) {
       for (const NodeEntry& entry : view.map.nodes) {
-        if (auto address = config::add_to_port(entry.raft_address, view.map.groups.size()))
-          parts_.transport.set_address(entry.id, *std::move(address));
+        if (!entry.raft_address.empty()) parts_.transport.set_address(entry.id, entry.raft_address);
         if (entry.id != view.self && !links_.contains(entry.id))
           links_[entry.id] = std::make_shared<RelayLink>(parts_, entry.id);
       }

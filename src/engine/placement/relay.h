@@ -1,5 +1,5 @@
-// Takes requests to a node that serves their Raft group. The relay has a peer port of its own, so that large
-// bodies do not delay the messages of any group. Bytes: docs/formats/placement.md.
+// Takes requests to a node that serves their Raft group. The relay has its own lane of the peer port, so that
+// large bodies do not delay the messages of any group. Bytes: docs/formats/placement.md.
 //
 // A relayed request may be a push or a pop, so it must run at most once, although the transport loses
 // messages and nodes die. The rule is that a request goes to another node only if it is known not to have
@@ -46,9 +46,7 @@ class Relay {
   // The references outlive it. Stop `timers` before destroying it.
   struct Parts {
     std::function<std::shared_ptr<const View>()> view;  // thread-safe
-    // The relay starts the transport. A node's relay port is its peer port in the map plus the number of
-    // groups.
-    peer::Transport& transport;
+    peer::Transport& transport;                         // of peer::kRelayLane; the relay starts it
     Executor& timers;
     Random& random;
     Logger log;
@@ -59,6 +57,8 @@ class Relay {
 
   // Returns whether another node would serve `group` better than this one, or nobody serves it.
   virtual bool is_remote(std::size_t group) const = 0;
+  // Returns whether a live node has reported a replica of `group` that is ready.
+  virtual bool is_ready(std::size_t group) const = 0;
 
   struct Call {
     RelayService service{};

@@ -20,14 +20,14 @@ std::optional<Settings> read_settings(config::Reader& in, std::size_t groups) {
         in.text(out.zone, "QUEEN_RAFT_ZONE",
                 "The failure domain of this node. The voters of a group are placed in different zones.");
     if (out.zone.size() > kZoneBytesMax) in.reject(zone, "must have at most {} bytes", kZoneBytesMax);
-    in.boolean(
-        out.standby, "QUEEN_RAFT_STANDBY",
-        "This node belongs to a second site and never votes. Each group has one learner among these nodes.");
     in.integer(out.replicas_max, "QUEEN_RAFT_NODE_REPLICAS_MAX", {0, 63},
                "The most groups that this node holds. Each gets that share of the node's caches and budgets. "
                "0 = QUEEN_RAFT_GROUPS.");
   });
-  for (const config::Setting& setting : ignored) in.reject(setting, "requires QUEEN_RAFT_REPLICAS");
+  // A node that joins checks its settings once before the cluster has told it this one.
+  const bool is_known = replicas.is_set() || in.other("QUEEN_RAFT_JOIN_ADDR").empty();
+  for (const config::Setting& setting : ignored)
+    if (is_known) in.reject(setting, "requires QUEEN_RAFT_REPLICAS");
 
   if (out.replicas_max == 0 || out.replicas_max > groups)
     out.replicas_max = static_cast<std::uint32_t>(groups);
