@@ -10,6 +10,9 @@
 
 namespace queen::broker {
 
+// The default of QUEEN_RAFT_DIR.
+inline constexpr const char* kDefaultDataDirectory = "/var/lib/queen/raft";
+
 // A restore builds the data directory in this subdirectory of it, and removes the subdirectory last.
 inline constexpr std::string_view kRestoreStagingName = "restore.unfinished";
 // Checks that `directory` has no kRestoreStagingName in it. Errors: corrupt (it has), unavailable.

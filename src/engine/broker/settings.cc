@@ -1,5 +1,6 @@
 #include "broker/settings.h"
 
+#include "broker/directory_lock.h"
 #include "config/reader.h"
 
 namespace queen::broker {
@@ -207,7 +208,7 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size
   Settings out;
   // The following defaults for the data directory, disk reserve and metrics apply only to a server. Tools
   // that open a broker use the defaults in the struct Settings.
-  out.directory = "/var/lib/queen/raft";
+  out.directory = kDefaultDataDirectory;
   out.reserve_bytes = 64 << 20;
   out.metrics.flush_us = kMinuteUs;
 

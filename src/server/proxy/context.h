@@ -50,6 +50,9 @@ struct Context {
   // Returns null if another node should be asked about the tenant.
   std::shared_ptr<broker::Broker> broker_of(std::string_view tenant) const;
   std::string new_id() const { return make_uuid_v7(clock.wall_us(), random).str(); }
+  // Returns the broker tenant for a new workspace: an id that belongs to a Raft group that is ready, if any
+  // is.
+  std::string new_broker_tenant() const;
 };
 
 using api::json_response;

@@ -2,6 +2,7 @@
 
 #include "base/invariant.h"
 #include "broker/broker.h"
+#include "broker/health.h"
 #include "placement/relay.h"
 #include "proxy/control/control.h"
 #include "proxy/gateway/client_address.h"
@@ -54,6 +55,11 @@ Task<http::Response> no_control_route(Services&, const http::Request&) {
 
 http::Verdict admit_anyone(http::Request&, bool) {
   return {.body_bytes_max = 0};
+}
+
+// For a route of the broker that checks its callers itself, by a proof that covers the body.
+http::Verdict admit_short_body(http::Request&, bool) {
+  return {.body_bytes_max = 16 << 10};
 }
 
 class RunningProxy final : public Proxy {
@@ -196,7 +202,8 @@ class RunningProxy final : public Proxy {
       if (!route.permission.proxied) continue;
       const http::Handler& handler = broker_handler(route.method, route.pattern);
       if (route.permission.access == auth::Access::open)
-        add(route.method, route.pattern, admit_anyone, std::cref(handler));
+        add(route.method, route.pattern, route.method == http::Method::post ? admit_short_body : admit_anyone,
+            std::cref(handler));
       else
         add(route.method, route.pattern, std::bind_front(&Gateway::guard, &*gateway_, &route),
             Gateway::forward_to(handler));
@@ -264,6 +271,22 @@ class RunningProxy final : public Proxy {
 std::shared_ptr<broker::Broker> Context::broker_of(std::string_view tenant) const {
   const std::size_t group = replicas.tenants().group_of(tenant);
   return relay != nullptr && relay->is_remote(group) ? nullptr : replicas.find(group);
+}
+
+// The hash of the id selects the group for good, so a workspace must not get one that is lost.
+std::string Context::new_broker_tenant() const {
+  // Enough to hit the only ready group of 64, but for a chance of less than one in a million.
+  constexpr int kDrawsMax = 1000;
+  const broker::TenantGroups& tenants = replicas.tenants();
+  if (tenants.count() == 1) return new_id();
+
+  std::vector<bool> ready(tenants.count());
+  for (std::size_t group = 0; group < ready.size(); ++group)
+    ready[group] = relay != nullptr ? relay->is_ready(group) : replicas.find(group)->admin().health().ready;
+
+  std::string id = new_id();
+  for (int draws = 1; draws < kDrawsMax && !ready[tenants.group_of(id)]; ++draws) id = new_id();
+  return id;
 }
 
 Result<std::unique_ptr<Proxy>> Proxy::start(Settings settings, const ProxyParts& parts) {

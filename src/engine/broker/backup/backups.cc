@@ -27,8 +27,7 @@ Task<void> Backups::detach(std::size_t group) {
   co_await resume_on(*parts_.executor);
   sources_.erase(group);
   while (true) {
-    const auto found =
-        std::ranges::find(open_, group, [](const auto& one) { return one.second->first_group; });
+    const auto found = std::ranges::find(open_, group, [](const auto& one) { return one.second->group; });
     if (found == open_.end()) co_return;
     if (found->second->readable) {
       parts_.log.warn("backup_failed", {{"id", found->first}, {"reason", "the replica is being closed"}});
@@ -39,10 +38,7 @@ Task<void> Backups::detach(std::size_t group) {
   }
 }
 
-Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
-  if (first_group != 0 && !parts_.tenants.placed())
-    co_return RequestError{ErrorCode::bad_request,
-                           "group must be 0: without QUEEN_RAFT_REPLICAS, a backup has all groups"};
+Task<RequestResult<Backups::Created>> Backups::create(std::size_t group) {
   co_await resume_on(*parts_.executor);
   if (open_.size() == kOpenMax)
     co_return RequestError{
@@ -52,22 +48,22 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
                     kOpenMax, parts_.idle_us / 1000)};
 
   const auto backup = std::make_shared<Backup>();
-  backup->first_group = first_group;
+  backup->group = group;
   backup->number = parts_.random.next();
   backup->id = fmt::format("{:016x}", backup->number);
   open_.emplace(backup->id, backup);
 
-  BackupManifest manifest{parts_.executor->clock().wall_us(), parts_.tenants, {}, first_group};
-  const std::size_t end = parts_.tenants.placed() ? first_group + 1 : parts_.tenants.count();
-  for (std::size_t group = first_group; group < end; ++group) {
-    auto snapshot = co_await snapshot_group(*backup, group);
-    if (!snapshot) {
-      parts_.log.warn("backup_failed", {{"id", backup->id}, {"reason", snapshot.error().error}});
-      co_await remove(backup);
-      co_return snapshot.error();
-    }
-    manifest.groups.push_back(std::move(*snapshot));
+  BackupManifest manifest{.started_us = parts_.executor->clock().wall_us(),
+                          .tenants = parts_.tenants,
+                          .groups = {},
+                          .first_group = group};
+  auto snapshot = co_await snapshot_group(*backup);
+  if (!snapshot) {
+    parts_.log.warn("backup_failed", {{"id", backup->id}, {"reason", snapshot.error().error}});
+    co_await remove(backup);
+    co_return snapshot.error();
   }
+  manifest.groups.push_back(std::move(*snapshot));
 
   parts_.log.info("backup_created",
                   {{"id", backup->id}, {"files", manifest.file_count()}, {"bytes", manifest.bytes()}});
@@ -79,14 +75,15 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t first_group) {
 
 // Creates the snapshot of one Raft group for a backup. It is stored under that group's own directory, because
 // it consists of hard links, which cannot cross volumes.
-Task<RequestResult<GroupSnapshot>> Backups::snapshot_group(Backup& backup, std::size_t group) {
+Task<RequestResult<GroupSnapshot>> Backups::snapshot_group(Backup& backup) {
+  const std::size_t group = backup.group;
   if (!sources_.contains(group))
     co_return RequestError{ErrorCode::retry,
                            fmt::format("this node is closing its replica of group {}", group)};
 
   const auto directory =
       replica::outgoing_directory(parts_.tenants.directory_of(parts_.directory, group), backup.number);
-  replica::ChunkedFiles& files = backup.groups.emplace_back(parts_.disk, directory);
+  replica::ChunkedFiles& files = backup.files.emplace(parts_.disk, directory);
   if (auto made = parts_.disk.make_dirs(directory); !made) co_return snapshot_error(made.error());
   auto snapshot = co_await return_to(*parts_.executor, sources_.at(group)->create(directory));
   if (!snapshot) co_return snapshot;
@@ -115,19 +112,15 @@ Task<RequestResult<Bytes>> Backups::read(std::string id, std::uint64_t chunk_num
   const auto backup = find(id);
   if (!backup) co_return backup.error();
 
-  std::uint64_t first = 0;
-  for (const replica::ChunkedFiles& files : (*backup)->groups) {
-    if (chunk_number - first >= files.chunk_count()) {
-      first += files.chunk_count();
-      continue;
-    }
-    auto chunk = files.read(chunk_number - first);
-    (*backup)->last_read_us = parts_.executor->clock().mono_us();
-    if (!chunk) co_return snapshot_error(chunk.error());
-    co_return replica::encode_snapshot_message({(*backup)->number, chunk_number, std::move(*chunk)});
-  }
-  co_return RequestError{ErrorCode::bad_request,
-                         fmt::format("there is no chunk {}: the backup has {}", chunk_number, first)};
+  const replica::ChunkedFiles& files = *(*backup)->files;
+  if (chunk_number >= files.chunk_count())
+    co_return RequestError{ErrorCode::bad_request, fmt::format("there is no chunk {}: the backup has {}",
+                                                               chunk_number, files.chunk_count())};
+
+  auto chunk = files.read(chunk_number);
+  (*backup)->last_read_us = parts_.executor->clock().mono_us();
+  if (!chunk) co_return snapshot_error(chunk.error());
+  co_return replica::encode_snapshot_message({(*backup)->number, chunk_number, std::move(*chunk)});
 }
 
 Task<RequestResult<void>> Backups::release(std::string id) {
@@ -153,9 +146,9 @@ Task<void> Backups::expire_when_idle(BackupPtr backup) {
 // gone.
 Task<void> Backups::remove(BackupPtr backup) {
   backup->readable = false;
-  for (; !backup->groups.empty(); backup->groups.pop_back()) {
+  if (backup->files) {
     const Status removed = co_await completion<Status>([&](auto done) {
-      replica::remove_tree(parts_.disk, *parts_.executor, backup->groups.back().directory(), std::move(done));
+      replica::remove_tree(parts_.disk, *parts_.executor, backup->files->directory(), std::move(done));
     });
     if (!removed) parts_.log.warn("snapshot_cleanup_failed", {{"error", removed.error().what}});
   }

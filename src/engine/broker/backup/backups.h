@@ -1,10 +1,11 @@
-// The backups that clients are downloading from this node. A backup has one snapshot of each Raft group or,
-// with placement, the snapshot of a single group. Its files are hard links, so they stay readable while
-// reclamation replaces or removes the originals.
+// The backups that clients are downloading from this node. Each is the snapshot of one Raft group, so that a
+// group without a majority does not keep the others from being saved. Its files are hard links, so they stay
+// readable while reclamation replaces or removes the originals.
 #pragma once
 
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -43,13 +44,11 @@ class Backups {
     std::string id;
     BackupManifest manifest;
   };
-  // Creates a backup of all Raft groups or, if the groups are spread over different nodes (placement), of
-  // `first_group` alone. Errors: `overloaded` (kOpenMax backups are open), `bad_request` (a group other than
-  // 0 without placement), and as SnapshotSource::create().
-  Task<RequestResult<Created>> create(std::size_t first_group);
+  // Creates a backup of one Raft group. Errors: `overloaded` (kOpenMax backups are open), and as
+  // SnapshotSource::create().
+  Task<RequestResult<Created>> create(std::size_t group);
   // Returns one chunk of the files of the backup `id`, as an encoded replica::SnapshotMessage. Chunks are
-  // numbered from 0, consecutively across the backup's Raft groups. Errors: `no_such_backup`, `bad_request`
-  // (no such chunk), `retry`.
+  // numbered from 0. Errors: `no_such_backup`, `bad_request` (no such chunk), `retry`.
   Task<RequestResult<Bytes>> read(std::string id, std::uint64_t chunk_number);
   // Removes the files of the backup. Errors: `no_such_backup`.
   Task<RequestResult<void>> release(std::string id);
@@ -60,18 +59,17 @@ class Backups {
  private:
   class Source;
   struct Backup {
-    std::size_t first_group = 0;
+    std::size_t group = 0;
     std::uint64_t number = 0;  // a random number from which the backup's id and directory names are made
     std::string id;
-    // The snapshot files of each Raft group, including the one whose snapshot is being created.
-    std::vector<replica::ChunkedFiles> groups;
-    bool readable = false;  // false while the backup is being created or removed
+    std::optional<replica::ChunkedFiles> files;  // set once their directory may exist
+    bool readable = false;                       // false while the backup is being created or removed
     std::int64_t last_read_us = 0;
   };
   // A backup is owned jointly by `open_` and by the tasks that create, expire and remove it.
   using BackupPtr = std::shared_ptr<Backup>;
 
-  Task<RequestResult<GroupSnapshot>> snapshot_group(Backup& backup, std::size_t group);
+  Task<RequestResult<GroupSnapshot>> snapshot_group(Backup& backup);
   RequestResult<BackupPtr> find(const std::string& id) const;
   Task<void> expire_when_idle(BackupPtr backup);
   Task<void> remove(BackupPtr backup);

@@ -9,7 +9,9 @@
 namespace queen::broker {
 namespace {
 
-constexpr std::uint64_t kBackupFormat = 1, kPlacedBackupFormat = 2;
+// A manifest describes all groups, one group of a cluster with placement, or one of several groups without
+// it.
+constexpr std::uint64_t kWholeFormat = 1, kPlacedPartFormat = 2, kUnplacedPartFormat = 3;
 constexpr std::uint64_t kBackupBytesMax = 1ULL << 60;  // keeps sums of sizes from overflowing
 constexpr std::string_view kSnapshotStoreFile = "store/data.mdb";
 
@@ -60,15 +62,15 @@ struct BackupDocument : BackupFormat {
 };
 BOOST_DESCRIBE_STRUCT(BackupDocument, (BackupFormat), (started_at, pins, groups))
 
-struct PlacedPart {
+struct PartFields {
   static constexpr bool kAllRequired = true;
   std::uint64_t replicas = 0, group_count = 0, group = 0;
 };
-BOOST_DESCRIBE_STRUCT(PlacedPart, (), (replicas, group_count, group))
-struct PlacedDocument : BackupDocument, PlacedPart {
+BOOST_DESCRIBE_STRUCT(PartFields, (), (replicas, group_count, group))
+struct PartDocument : BackupDocument, PartFields {
   static constexpr bool kAllRequired = true;
 };
-BOOST_DESCRIBE_STRUCT(PlacedDocument, (BackupDocument, PlacedPart), ())
+BOOST_DESCRIBE_STRUCT(PartDocument, (BackupDocument, PartFields), ())
 
 Error corrupt_backup(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -100,15 +102,15 @@ Status read_group_snapshot(const ListedGroup& in, std::uint64_t& total_bytes, Gr
   return {};
 }
 
-// Reads the manifest's fields that say which Raft group it describes. They exist if the groups are spread
-// over different nodes (placement), so that each group is backed up separately.
-Status read_placed_part(std::string_view text, std::size_t listed_groups, BackupManifest& out) {
-  const auto part = wire::from_json<PlacedPart>(text, "the manifest");
+// Reads the manifest's fields that say which one of several Raft groups it describes.
+Status read_part_fields(std::string_view text, const BackupDocument& document, BackupManifest& out) {
+  const auto part = wire::from_json<PartFields>(text, "the manifest");
   if (!part) return part.error();
 
-  const bool valid_replicas = part->replicas == 3 || part->replicas == 5;
+  const bool valid_replicas =
+      document.format == kPlacedPartFormat ? part->replicas == 3 || part->replicas == 5 : part->replicas == 0;
   const bool valid_count = part->group_count >= 2 && part->group_count <= TenantGroups::kGroupsMax;
-  if (!valid_replicas || !valid_count || part->group >= part->group_count || listed_groups != 1)
+  if (!valid_replicas || !valid_count || part->group >= part->group_count || document.groups.size() != 1)
     return corrupt_backup("has invalid replicas, groupCount, group or groups");
 
   out.tenants = TenantGroups(part->group_count, part->replicas);
@@ -128,10 +130,25 @@ Status read_tenant_pins(const std::vector<ListedPin>& pins, TenantGroups& out) {
 
 }  // namespace
 
+std::uint64_t GroupSnapshot::bytes() const {
+  std::uint64_t total = 0;
+  for (const replica::SnapshotFile& file : files) total += file.bytes;
+  return total;
+}
+
+std::vector<std::size_t> BackupManifest::missing_groups() const {
+  std::vector<std::size_t> missing;
+  for (std::size_t group = 0; group < tenants.count(); ++group)
+    if (!has_group(group)) missing.push_back(group);
+  return missing;
+}
+
 Status BackupManifest::append(const BackupManifest& part) {
-  if (groups.empty()) *this = {part.started_us, part.tenants, {}};
-  if (part.tenants != tenants || part.first_group != end_group())
+  if (groups.empty()) *this = {.started_us = part.started_us, .tenants = part.tenants, .groups = {}};
+  if (part.tenants != tenants || part.first_group < end_group())
     return corrupt_backup(fmt::format("of group {} belongs to another group or cluster", end_group()));
+
+  groups.resize(part.first_group - first_group, {.index = {}, .files = {}, .missing = true});
   groups.insert(groups.end(), part.groups.begin(), part.groups.end());
   return {};
 }
@@ -144,13 +161,12 @@ std::uint64_t BackupManifest::file_count() const {
 
 std::uint64_t BackupManifest::bytes() const {
   std::uint64_t total = 0;
-  for (const GroupSnapshot& group : groups)
-    for (const replica::SnapshotFile& file : group.files) total += file.bytes;
+  for (const GroupSnapshot& group : groups) total += group.bytes();
   return total;
 }
 
 std::string encode_backup_manifest(const BackupManifest& manifest) {
-  BackupDocument out{{kBackupFormat}, iso_micros(manifest.started_us)};
+  BackupDocument out{{kWholeFormat}, iso_micros(manifest.started_us)};
   for (const auto& [tenant, group] : manifest.tenants.pins()) out.pins.push_back({tenant, group});
   for (const GroupSnapshot& group : manifest.groups) {
     out.groups.push_back({group.index.value, group.term, group.data_version});
@@ -158,16 +174,16 @@ std::string encode_backup_manifest(const BackupManifest& manifest) {
   }
 
   const TenantGroups& tenants = manifest.tenants;
-  if (!tenants.placed()) return wire::to_json(out);
-  out.format = kPlacedBackupFormat;
+  if (manifest.groups.size() == tenants.count()) return wire::to_json(out);
+  out.format = tenants.placed() ? kPlacedPartFormat : kUnplacedPartFormat;
   return wire::to_json(
-      PlacedDocument{std::move(out), {tenants.replicas(), tenants.count(), manifest.first_group}});
+      PartDocument{std::move(out), {tenants.replicas(), tenants.count(), manifest.first_group}});
 }
 
 Result<BackupManifest> decode_backup_manifest(std::string_view text) {
   if (const auto head = wire::from_json<BackupFormat>(text, "the manifest");
-      head && head->format > kPlacedBackupFormat)
-    return newer_backup("format", head->format, kPlacedBackupFormat);
+      head && head->format > kUnplacedPartFormat)
+    return newer_backup("format", head->format, kUnplacedPartFormat);
 
   const auto in = wire::from_json<BackupDocument>(text, "the manifest");
   if (!in) return in.error();
@@ -177,8 +193,8 @@ Result<BackupManifest> decode_backup_manifest(std::string_view text) {
     return corrupt_backup("has no groups or too many");
 
   BackupManifest out{.started_us = *started, .tenants = TenantGroups(in->groups.size()), .groups = {}};
-  if (in->format == kPlacedBackupFormat) {
-    if (auto read = read_placed_part(text, in->groups.size(), out); !read) return read.error();
+  if (in->format != kWholeFormat) {
+    if (auto read = read_part_fields(text, *in, out); !read) return read.error();
   }
 
   std::uint64_t total_bytes = 0;

@@ -20,21 +20,28 @@ struct GroupSnapshot {
   // The version of the data format. No entry or row of the snapshot has a newer one.
   std::uint64_t data_version = 0;
   std::vector<replica::SnapshotFile> files;  // the snapshot's files, sorted by path
+  bool missing = false;                      // it only fills a gap between the groups that a backup has
+
+  std::uint64_t bytes() const;
 };
 
 struct BackupManifest {
   // The wall time at which the backup began. It includes every write that was acknowledged before then.
   std::int64_t started_us = 0;
   TenantGroups tenants;
-  // The snapshots of consecutive Raft groups, from `first_group` on. If the groups are spread over different
-  // nodes (placement), each is downloaded as a separate part with its own manifest.
+  // The snapshots of consecutive Raft groups, from `first_group` on. Each group is downloaded as a separate
+  // part with its own manifest, but release 0.2 wrote all groups into one part unless they were placed.
   std::vector<GroupSnapshot> groups;
   std::size_t first_group = 0;
 
   std::size_t end_group() const { return first_group + groups.size(); }
-  bool has_last_group() const { return end_group() == tenants.count(); }
-  // Adds the Raft groups of `part`, the manifest of the next separately downloaded part of the backup.
-  // Errors: corrupt (`part` is not the next one, or belongs to another cluster).
+  bool has_group(std::size_t group) const {
+    return group >= first_group && group < end_group() && !groups[group - first_group].missing;
+  }
+  // Returns the Raft groups of the cluster that the backup does not have.
+  std::vector<std::size_t> missing_groups() const;
+  // Adds the Raft groups of `part`, the manifest of a later part of the backup. A group that it skips is
+  // marked as missing. Errors: corrupt (`part` is not a later one, or belongs to another cluster).
   Status append(const BackupManifest& part);
   std::uint64_t file_count() const;
   std::uint64_t bytes() const;

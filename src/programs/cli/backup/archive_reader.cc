@@ -30,7 +30,13 @@ class ArchiveReader {
   Result<broker::BackupManifest> run(ArchiveVisitor& visitor) {
     broker::BackupManifest manifest;
     Status done = open();
-    while (done && !manifest.has_last_group()) done = read_groups(manifest, visitor);
+    if (done) done = read_header(manifest_member(0));
+    for (bool more = true; done && more;) {
+      done = read_part_of_backup(manifest, visitor);
+      if (done) done = read_header(kChecksumsMember);
+      more = done && group_of_header(manifest).has_value();
+    }
+
     if (done) done = compare_checksums();
     if (done) done = check_end();
     if (!done) return std::move(done).error();
@@ -38,15 +44,30 @@ class ArchiveReader {
   }
 
  private:
-  // Reads the next manifest and its files, and adds it to `whole`.
-  Status read_groups(broker::BackupManifest& whole, ArchiveVisitor& visitor) {
-    const std::string name = manifest_member(whole.end_group());
+  // Returns the group whose manifest the current header is, if that may follow the parts in `whole`. A backup
+  // may lack groups, so only the checksums show whether a part was cut out.
+  std::optional<std::size_t> group_of_header(const broker::BackupManifest& whole) const {
+    const char* found = archive_entry_pathname(entry_);
+    const std::size_t count = whole.groups.empty() ? broker::TenantGroups::kGroupsMax : whole.tenants.count();
+    for (std::size_t group = whole.end_group(); found != nullptr && group < count; ++group)
+      if (manifest_member(group) == found) return group;
+    return std::nullopt;
+  }
+
+  // Reads the manifest of the current header and its files, and adds it to `whole`.
+  Status read_part_of_backup(broker::BackupManifest& whole, ArchiveVisitor& visitor) {
+    const std::size_t first_group = group_of_header(whole).value_or(0);
+    const std::string name = manifest_member(first_group);
     const auto text = read_text(name, kManifestBytesMax);
     if (!text) return text.error();
     checksums_.update(*text);
     checksums_.end_file(name);
+
     const auto part = broker::decode_backup_manifest(*text);
     if (!part) return part.error();
+    if (part->first_group != first_group)
+      return damaged_archive(fmt::format("{} belongs to another group", name));
+
     Status done = whole.append(*part);
     if (done) done = visitor.on_manifest(*part);
     for (std::size_t group = part->first_group; done && group < part->end_group(); ++group)
@@ -85,21 +106,24 @@ class ArchiveReader {
     return static_cast<la_ssize_t>(*got);
   }
 
-  // Returns the size of the next member, which must be the regular file `name`.
-  Result<std::uint64_t> next_member(std::string_view name) {
-    archive_entry* entry = nullptr;
-    const int status = archive_read_next_header(archive_.get(), &entry);
-    if (status == ARCHIVE_EOF) return damaged_archive(fmt::format("it ends before {}", name));
-    if (status != ARCHIVE_OK) return failure();
-    const char* found = archive_entry_pathname(entry);
+  // Advances to the next member. `expected` is only for the text of an error.
+  Status read_header(std::string_view expected) {
+    const int status = archive_read_next_header(archive_.get(), &entry_);
+    if (status == ARCHIVE_EOF) return damaged_archive(fmt::format("it ends before {}", expected));
+    return status == ARCHIVE_OK ? Status() : failure();
+  }
+
+  // Returns the size of the current member, which must be the regular file `name`.
+  Result<std::uint64_t> check_member(std::string_view name) {
+    const char* found = archive_entry_pathname(entry_);
     if (found == nullptr || found != name)
       return damaged_archive(fmt::format("expected {}, found {:.200}", name,
                                          to_valid_utf8(found != nullptr ? found : "no name")));
-    if (archive_entry_filetype(entry) != AE_IFREG || archive_entry_hardlink(entry) != nullptr ||
-        archive_entry_sparse_count(entry) > 0 || archive_entry_size(entry) < 0)
+    if (archive_entry_filetype(entry_) != AE_IFREG || archive_entry_hardlink(entry_) != nullptr ||
+        archive_entry_sparse_count(entry_) > 0 || archive_entry_size(entry_) < 0)
       return damaged_archive(fmt::format("{} is not a regular file", name));
     member_offset_ = static_cast<std::uint64_t>(archive_filter_bytes(archive_.get(), 0));
-    return static_cast<std::uint64_t>(archive_entry_size(entry));
+    return static_cast<std::uint64_t>(archive_entry_size(entry_));
   }
 
   // Reads up to kArchiveReadBytes of the `bytes_left` that the current member still has.
@@ -111,7 +135,7 @@ class ArchiveReader {
   }
 
   Result<std::string> read_text(std::string_view name, std::uint64_t bytes_max) {
-    const auto size = next_member(name);
+    const auto size = check_member(name);
     if (!size) return size.error();
     if (*size > bytes_max)
       return damaged_archive(fmt::format("{} has {} bytes, more than {}", name, *size, bytes_max));
@@ -126,7 +150,8 @@ class ArchiveReader {
 
   Status read_file(std::size_t group, const replica::SnapshotFile& file, ArchiveVisitor& visitor) {
     const std::string name = member_name(group, file.path);
-    const auto size = next_member(name);
+    if (auto read = read_header(name); !read) return read;
+    const auto size = check_member(name);
     if (!size) return size.error();
     if (*size != file.bytes)
       return damaged_archive(fmt::format("{} has {} bytes, expected {}", name, *size, file.bytes));
@@ -174,6 +199,7 @@ class ArchiveReader {
   std::uint64_t nonzero_end_ = 0;    // the offset after the last byte read that is not zero
   std::uint64_t member_offset_ = 0;  // of the current member's data
   const std::unique_ptr<archive, int (*)(archive*)> archive_{archive_read_new(), archive_read_free};
+  archive_entry* entry_ = nullptr;  // the header of the current member; libarchive owns it
   Checksums checksums_;
 };
 

@@ -21,9 +21,9 @@ class ArchiveVisitor {
   virtual Status on_piece(std::size_t group, replica::FilePiece piece) = 0;
 };
 
-// Safe on untrusted input. The checksums come last, so what `visitor` has received is valid only if the call
-// succeeds. Errors: corrupt (damaged, truncated or not a backup), invalid (written by a newer release), and
-// those of `source` and `visitor`.
+// The result may lack groups. Safe on untrusted input. The checksums come last, so what `visitor` has
+// received is valid only if the call succeeds. Errors: corrupt (damaged, truncated or not a backup), invalid
+// (written by a newer release), and those of `source` and `visitor`.
 Result<broker::BackupManifest> read_archive(const ByteSource& source, ArchiveVisitor& visitor);
 
 }  // namespace queen::cli

@@ -77,9 +77,8 @@ std::vector<Route> routes() {
       route<create>(post, "/api/v1/system/backups", kAdministerNode, kNoResource, bounded)
           .in_named_group()
           .status(201)
-          .describe("createBackup", "Take a snapshot of the data of all tenants",
-                    "The backup has every write that was acknowledged before the request. With placement it "
-                    "has only the named group."),
+          .describe("createBackup", "Take a snapshot of the data of a Raft group",
+                    "The backup has every write that the named group acknowledged before the request."),
       route<read_chunk>(get, "/api/v1/system/backups/:id/chunks/:number", kAdministerNode, kNoResource,
                         bounded)
           .in_named_group()
