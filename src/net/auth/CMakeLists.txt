@@ -4,6 +4,7 @@ queen_add_module(auth
   broker_guard.cc
   browser_policy.cc
   claims.cc
+  cluster_proof.cc
   grants.cc
   identity_routes.cc
   jwks.cc

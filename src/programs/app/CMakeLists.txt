@@ -3,8 +3,10 @@ queen_add_module(app
   brokers.cc
   exposure.cc
   heap_trimmer.cc
+  join.cc
   node.cc
   process.cc
+  restart.cc
   security.cc
   settings.cc
   start_log.cc)

@@ -4,32 +4,35 @@
 
 namespace queen::app {
 
-Error with_boot_remedy(Error error, const broker::Settings& settings) {
+bool reports_damage(const Error& error) {
   // An errno means that the file could not be read, not that it is damaged.
-  if (error.code != Errc::corrupt || error.sys_errno != 0) return error;
+  return error.code == Errc::corrupt && error.sys_errno == 0;
+}
+
+Error with_boot_remedy(Error error, const broker::Settings& settings, Replaceable replaceable) {
+  if (!reports_damage(error)) return error;
   const std::string& directory = settings.directory;
-  const std::string restore = fmt::format(
-      "to replace the data, restore a backup (`queenctl data verify {}` lists the damage; if that is only in "
-      "store/data.mdb, move that file away, and it is rebuilt from the logs if they are complete)",
-      directory);
-  const std::string rejoin = fmt::format(
-      "to replace this node's data, check that the other members have a leader in every Raft group and "
-      "report no damage, then empty the directory {} and start it again",
-      directory);
-  // The membership is in the damaged directory, so only the settings can tell. A cluster that began with one
-  // node may have grown since.
   const auto& raft = settings.raft;
-  if (raft && raft->force_recover) {
-    error.what +=
-        "; this may be the last copy of the data, so keep it, and force the recovery on another member or "
-        "restore a backup into a new directory";
-  } else if (!raft || raft->peers.empty()) {
-    error.what += "; " + restore;
-  } else if (raft->peers.size() > 1 || raft->join) {
-    error.what += "; " + rejoin;
+
+  if (!raft || raft->peers.empty()) {
+    error.what += fmt::format(
+        "; to replace the data, restore a backup (`queenctl data verify {}` lists the damage; if that is "
+        "only in "
+        "store/data.mdb, move that file away, and it is rebuilt from the logs if they are complete)",
+        directory);
+  } else if (replaceable == Replaceable::yes) {
+    const bool would_found = raft->peers.size() == 1 && !raft->join;
+    error.what += fmt::format(
+        "; the other members have a leader and all of this data: empty the directory {} and start it again{}",
+        directory, would_found ? " with --join" : "");
   } else {
-    error.what +=
-        fmt::format("; {} with QUEEN_RAFT_JOIN=true; if there is no other member, {}", rejoin, restore);
+    error.what += fmt::format(
+        "; {} may have the last copy of acknowledged writes, so keep it: if the other members have a leader "
+        "in "
+        "each of its Raft groups, move it away and start this node again; if they are lost, see `queenctl "
+        "data "
+        "recover`, or restore a backup into a new directory",
+        directory);
   }
   return error;
 }

@@ -7,7 +7,12 @@
 
 namespace queen::app {
 
+bool reports_damage(const Error& error);
+
+// Whether other nodes are known to serve all that the directory holds; see replica::is_replaceable().
+enum class Replaceable : bool { no, yes };
+
 // Adds the remedy to an error that has stopped the boot, if it reports damage.
-Error with_boot_remedy(Error error, const broker::Settings& settings);
+Error with_boot_remedy(Error error, const broker::Settings& settings, Replaceable replaceable);
 
 }  // namespace queen::app

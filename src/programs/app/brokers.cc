@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <future>
+
 #include "app/boot_remedy.h"
+#include "app/join.h"
 #include "base/time_units.h"
 #include "broker/cluster/directory_repair.h"
 #include "broker/cluster_service.h"
@@ -57,7 +60,7 @@ struct Brokers::Group {
   bool was_open = false;
 };
 
-Brokers::Brokers(const NodeSettings& settings, disk::Disk& disk, Clock& clock, Random& random, LogSink& log)
+Brokers::Brokers(NodeSettings& settings, disk::Disk& disk, Clock& clock, Random& random, LogSink& log)
     : settings_(settings),
       disk_(disk),
       clock_(clock),
@@ -79,22 +82,28 @@ Logger Brokers::logger(std::size_t number, std::string target) const {
 }
 
 Status Brokers::listen() {
+  if (!settings_.transport) return {};
+  peer::TcpSettings tcp = *settings_.transport;
+  tcp.shared_settings = settings_.groups.tenants.fingerprint();
+  auto port = peer::listen_tcp(std::move(tcp), Logger(log_, "peer"));
+  if (!port) return std::move(port).error();
+  port_ = std::move(*port);
+
   for (std::size_t number = 0; number < fixed_groups(); ++number)
     if (auto done = listen(number); !done) return done;
   if (!settings_.placement) return {};
-  auto transport = peer::listen_tcp(
-      transport_of_group(*settings_.transport, settings_.groups, groups_.size()), Logger(log_, "relay"));
+  auto transport = port_->open(peer::kRelayLane, Logger(log_, "relay"));
   if (!transport) return std::move(transport).error();
   relay_transport_ = std::move(*transport);
   return {};
 }
 
+// Gives a group a new transport, because one that was stopped cannot be started again.
 Status Brokers::listen(std::size_t number) {
-  if (!settings_.transport) return {};
+  if (!port_) return {};
   Group& group = groups_[number];
   group.transport.reset();
-  auto transport = peer::listen_tcp(transport_of_group(*settings_.transport, settings_.groups, number),
-                                    logger(number, "peer"));
+  auto transport = port_->open(static_cast<peer::Lane>(number), logger(number, "peer"));
   if (!transport) return std::move(transport).error();
   group.transport = std::move(*transport);
   return {};
@@ -130,23 +139,79 @@ Status Brokers::open_group(std::size_t number, broker::Settings settings,
   return {};
 }
 
-// New pins are recorded once every group has found that no tenant with data leaves it.
 Status Brokers::open(const std::function<void(double)>& progress) {
+  Status opened = set_up_histories();
+  if (opened) opened = open_fixed_groups(progress);
+  if (opened) return {};
+
+  const bool replaceable = reports_damage(opened.error()) && is_replaceable();
+  return with_boot_remedy(std::move(opened).error(), settings_.broker, Replaceable{replaceable});
+}
+
+Status Brokers::set_up_histories() {
+  if (!settings_.broker.raft) return {};
+  const Logger log(log_, "raft");
+  auto store = replica::HistoryStore::open(disk_, settings_.broker.directory, groups_.size(), random_, log);
+  if (!store) return std::move(store).error();
+  histories_ = std::move(*store);
+  settings_.broker.raft->histories = histories_.get();
+
+  if (port_) {
+    auto transport = port_->open(peer::kNodeLane, Logger(log_, "peer"));
+    if (!transport) return std::move(transport).error();
+    history_transport_ = std::move(*transport);
+  }
+  history_executor_ = std::make_unique<ThreadExecutor>("queen-history", clock_);
+  history_service_ = replica::HistoryService::make({.settings = *settings_.broker.raft,
+                                                    .store = *histories_,
+                                                    .transport = history_transport_.get(),
+                                                    .executor = *history_executor_,
+                                                    .random = random_,
+                                                    .log = log});
+  return {};
+}
+
+// Asks the other nodes whether they have all that this node's directory holds. They may still be electing
+// leaders in place of this node, so it asks for a few election timeouts.
+bool Brokers::is_replaceable() {
+  if (!port_ || !history_service_) return false;
+  for (const Group& group : groups_) group.stop();
+
+  std::set<std::size_t> with_files;
+  for (std::size_t number = 0; number < groups_.size(); ++number)
+    if (disk_.exists(settings_.groups.tenants.directory_of(settings_.broker.directory, number))
+            .value_or(true))
+      with_files.insert(number);
+
+  const replica::RaftSettings& raft = *settings_.broker.raft;
+  const std::int64_t deadline_us = clock_.mono_us() + 4 * raft.election_us;
+  while (true) {
+    std::promise<Result<replica::Survey>> promise;
+    auto surveyed = promise.get_future();
+    queen::start(history_service_->survey(), [promise = std::move(promise)](auto survey) mutable {
+      promise.set_value(std::move(survey));
+    });
+
+    const Result<replica::Survey> survey = surveyed.get();
+    if (survey && replica::is_replaceable(*survey, raft.self, with_files)) return true;
+    if (!survey || survey->nodes.size() == 1 || clock_.mono_us() >= deadline_us) return false;
+    std::this_thread::sleep_for(std::chrono::microseconds(raft.heartbeat_us));
+  }
+}
+
+// New pins are recorded once every group has found that no tenant with data leaves it.
+Status Brokers::open_fixed_groups(const std::function<void(double)>& progress) {
   const broker::TenantGroups& tenants = settings_.groups.tenants;
   const std::string& directory = settings_.broker.directory;
   const auto before = broker::claim_groups(disk_, directory, tenants);
   if (!before) return before.error();
-  for (const std::size_t number : settings_.groups.force_recover)
-    if (!disk_.exists(tenants.directory_of(directory, number)).value_or(true))
-      return Error{Errc::invalid, fmt::format("QUEEN_RAFT_FORCE_RECOVER_GROUPS: this node has no replica of "
-                                              "group {}; recover it on a node that has",
-                                              number)};
   for (std::size_t number = 0; number < fixed_groups(); ++number) {
     broker::Settings settings = broker_of_group(settings_.broker, settings_.groups, number);
     settings.moved_tenants = broker::tenants_leaving(number, *before, tenants);
     auto opened = open_group(number, std::move(settings), [&](double share) {
       progress((static_cast<double>(number) + share) / static_cast<double>(fixed_groups()));
     });
+    if (!opened && histories_ && reports_damage(opened.error())) histories_->on_not_opened(number);
     if (!opened) return opened;
     replicas_.publish(number, *groups_[number].broker);
   }
@@ -177,9 +242,24 @@ void Brokers::attach(std::size_t number, const AddedService& service) {
     group.attachments.push_back(std::move(attachment));
 }
 
-void Brokers::start_placement(std::function<void()> restart) {
+void Brokers::start(std::function<void()> restart) {
   restart_ = std::move(restart);
   if (agent_) agent_->start();
+  if (history_service_) history_service_->start();
+  if (port_) serve_joiners();
+}
+
+void Brokers::serve_joiners() {
+  std::vector<replica::Cluster*> clusters;
+  for (std::size_t number = 0; number < fixed_groups(); ++number)
+    clusters.push_back(&groups_[number].broker->cluster()->replication());
+
+  port_->serve_guests(
+      [this, clusters](bool from_loopback, Bytes request, UniqueFunction<void(Bytes)> respond) {
+        queen::start(
+            respond_to_joiner(settings_, clusters, *history_executor_, from_loopback, std::move(request)),
+            std::move(respond));
+      });
 }
 
 // After freeze(), the caller is destroyed instead.
@@ -192,17 +272,18 @@ Task<Result<broker::Broker*>> Brokers::open(std::size_t number,
                                             std::function<void(broker::Settings&)> adapt) {
   co_await move_to_worker();
   broker::Settings settings = broker_of_group(settings_.broker, settings_.groups, number);
-  // These are meant for the files that the node had when it started.
-  if (groups_[number].was_open) {
-    settings.raft->force_recover = false;
-    settings.raft->apply_skip.clear();
-  }
+  // This is meant for the files that the node had when it started.
+  if (groups_[number].was_open) settings.raft->apply_skip.clear();
   adapt(settings);
   Status opened = listen(number);
   if (opened) opened = open_group(number, settings, nullptr);
   if (opened) co_return groups_[number].broker.get();
   groups_[number].transport.reset();
-  co_return with_boot_remedy(opened.error(), settings);
+  if (!reports_damage(opened.error())) co_return opened.error();
+
+  const auto survey = co_await history_service_->survey();
+  const bool replaceable = survey && replica::is_replaceable(*survey, settings.raft->self, number);
+  co_return with_boot_remedy(opened.error(), settings, Replaceable{replaceable});
 }
 
 Task<void> Brokers::serve(std::size_t number) {
@@ -251,7 +332,7 @@ void Brokers::resign(UniqueFunction<void()> done) {
     if (group.broker && group.broker->cluster() != nullptr)
       resignations.push_back(
           called_back(std::bind_front(&replica::Cluster::resign, &group.broker->cluster()->replication())));
-  start(when_all(std::move(resignations)), std::move(done));
+  queen::start(when_all(std::move(resignations)), std::move(done));
 }
 
 void Brokers::drain() {
@@ -259,8 +340,15 @@ void Brokers::drain() {
     if (group.broker) group.broker->drain();
 }
 
+void Brokers::stop_history_service() {
+  if (port_) port_->serve_guests(nullptr);
+  if (history_transport_) history_transport_->stop();
+  if (history_executor_) history_executor_->stop();
+}
+
 void Brokers::stop() {
   freeze();
+  stop_history_service();
   if (agent_) {
     relay_->stop();
     relay_timers_->stop();

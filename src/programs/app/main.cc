@@ -15,8 +15,10 @@
 #include <thread>
 
 #include "app/heap_trimmer.h"
+#include "app/join.h"
 #include "app/node.h"
 #include "app/process.h"
+#include "app/restart.h"
 #include "app/start_log.h"
 #include "base/core_scrub.h"
 #include "base/crash_points.h"
@@ -54,6 +56,12 @@ std::function<void()> stop_trigger() {
   return [waiter = pthread_self()] { pthread_kill(waiter, SIGTERM); };
 }
 
+// Waits for half a second. Returns false if one of `signals` arrives first.
+bool pause_unless_stopped(const sigset_t& signals) {
+  constexpr timespec kPause{.tv_sec = 0, .tv_nsec = 500'000'000};
+  return sigtimedwait(&signals, nullptr, &kPause) < 0;
+}
+
 // Makes the next stop signal exit the process immediately with status 1.
 void exit_on_next_signal(const sigset_t& signals) {
   std::thread([signals] {
@@ -75,7 +83,8 @@ constexpr std::uint64_t kGroupDescriptors = 64;
 
 constexpr int kExitStartupError = 1;
 constexpr int kExitUnknownCrashPoint = 2;
-constexpr int kExitRestart = 75;  // EX_TEMPFAIL: the supervisor must start the process again
+constexpr int kExitRestart = 75;     // EX_TEMPFAIL: the supervisor must start the process again
+constexpr int kRestartInPlace = -1;  // not an exit status: run() asks main() for a new boot
 
 // Returns vm.max_map_count, or the kernel's default if it cannot be read.
 std::uint64_t map_limit() {
@@ -134,6 +143,9 @@ constexpr std::string_view kExamples = R"(Examples:
   # The first of three nodes of a cluster. The others differ in QUEEN_RAFT_NODE_ID and --bind
   QUEEN_RAFT_REPLICATOR=raft QUEEN_RAFT_NODE_ID=1 QUEEN_RAFT_TOKEN_FILE=cluster.token \
     QUEEN_RAFT_PEERS=1=a:7400/a:6632,2=b:7400/b:6632,3=c:7400/c:6632 queen --data-dir data/queen --bind a
+
+  # Another node for that cluster
+  QUEEN_RAFT_TOKEN_FILE=cluster.token queen --data-dir data/queen --bind d --join a:7400
 )";
 
 // The environment is part of a core dump, and of /proc/PID/environ.
@@ -176,14 +188,38 @@ void print_settings(const config::Reader& in) {
   fmt::print("{}", config::as_effective_values(config::sections_of(in, &config::Setting::used)));
 }
 
+// Completes `sources` with what the node has learned, or now learns, from joining a cluster. Returns the
+// value of RaftSettings::first_directory_id, or nullopt if a signal has stopped the node meanwhile.
+Result<std::optional<std::uint64_t>> join_if_needed(const Options& options, config::Sources& sources,
+                                                    const sigset_t& signals) {
+  const auto disk = disk::make_posix_disk();
+  const Host host = this_host();
+  const auto must_join = add_joined_settings(sources, *disk);
+  if (!must_join) return must_join.error();
+
+  if (*must_join && !options.check_only) {
+    SystemRandom random;
+    return join_cluster(sources, {.host = host, .disk = *disk, .random = random, .pause = [&signals] {
+                                    return pause_unless_stopped(signals);
+                                  }});
+  }
+  if (auto added = *must_join ? add_provisional_peers(sources, host) : Status(); !added) return added.error();
+  return std::optional<std::uint64_t>(0);
+}
+
 int run(const Options& options) {
   const sigset_t signals = block_stop_signals();
   auto file = options.config_file ? config::read_config_file(*options.config_file) : config::Variables();
   if (!file) return refuse_settings(options, file.error().what);
-  auto in = std::make_unique<config::Reader>(
-      config::Sources{options.flags, config::process_environment(), *std::move(file)});
+  config::Sources sources{options.flags, config::process_environment(), *std::move(file)};
+  const auto first_directory_id = join_if_needed(options, sources, signals);
+  if (!first_directory_id) return refuse_settings(options, first_directory_id.error().what);
+  if (!*first_directory_id) return 0;
+
+  auto in = std::make_unique<config::Reader>(std::move(sources));
   auto settings = read_settings(*in, this_host());
   if (!settings) return refuse_settings(options, settings.error().what);
+  if (auto& raft = settings->broker.raft) raft->first_directory_id = **first_directory_id;
   erase_keys_from_environment();
   CrashPoints crash_points(kill_this_process);
   if (!settings->test_faults.empty()) {
@@ -211,15 +247,19 @@ int run(const Options& options) {
 
   SystemClock clock;
   SystemRandom random;
-  Node node(std::move(*settings), clock, random, *log_sink);
-  if (auto started = node.start(stop_trigger()); !started)
+  std::optional<Node> node(std::in_place, std::move(*settings), clock, random, *log_sink);
+  if (auto started = node->start(stop_trigger()); !started) {
+    node.reset();  // its ports log their callers, and the error must be the last line
     return fatal(boot, started.error().what,
                  started.error().code == Errc::busy ? kExitRestart : kExitStartupError);
+  }
+
   wait_for_stop(signals);
   exit_on_next_signal(signals);
-  const bool restart = node.needs_restart();
-  node.stop();
-  return restart ? kExitRestart : 0;
+  const Node::Restart restart = node->restart();
+  node->stop();
+  if (restart == Node::Restart::none) return 0;
+  return restart == Node::Restart::in_place ? kRestartInPlace : kExitRestart;
 }
 
 }  // namespace
@@ -249,6 +289,7 @@ int main(int argc, char** argv) {
       ->disable_flag_override();
   app::add_override(cli, options, "--port", defaults["PORT"])->type_name("PORT")->check(app::check_port);
   app::add_override(cli, options, "--bind", defaults["QUEEN_BIND_ADDR"])->type_name("ADDRESS");
+  app::add_override(cli, options, "--join", defaults["QUEEN_RAFT_JOIN_ADDR"])->type_name("HOST:PORT");
   // CLI11 would reflow the settings if they were its footer, so they are printed here.
   cli.set_help_flag();
   const auto* help = cli.add_flag("-h,--help", "Show the options and the most used settings.");
@@ -266,7 +307,9 @@ int main(int argc, char** argv) {
     fmt::print("{}", config::as_markdown(config::sections_of(defaults)));
     return 0;
   }
+  const app::Restarter restarter(argv);
   const int status = app::run(options);
+  if (status == app::kRestartInPlace) restarter.restart();
   std::fflush(stdout);
-  return status;
+  return status == app::kRestartInPlace ? app::kExitRestart : status;
 }

@@ -6,7 +6,6 @@
 
 #include "advice/health_warnings.h"
 #include "advice/routes.h"
-#include "app/boot_remedy.h"
 #include "app/start_log.h"
 #include "base/async/pool.h"
 #include "base/metrics_page.h"
@@ -15,6 +14,7 @@
 #include "catalog/catalog.h"
 #include "dashboard/dashboard.h"
 #include "ops/ops.h"
+#include "ops/recovery_routes.h"
 #include "query/state/encryption_keys.h"
 #include "s3/directory.h"
 #include "s3/object_store.h"
@@ -76,6 +76,7 @@ Node::Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log)
 
 Node::~Node() {
   if (heap_executor_) heap_executor_->stop();
+  brokers_.stop_history_service();
   security_.stop();
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
@@ -85,10 +86,7 @@ Node::~Node() {
 }
 
 Status Node::start(std::function<void()> request_stop) {
-  const auto restart = [this, request_stop = std::move(request_stop)] {
-    needs_restart_ = true;
-    request_stop();
-  };
+  request_stop_ = std::move(request_stop);
   for (const std::string& port : settings_.api.open_ports)
     boot_.warn("no_authentication",
                {{"reason", port}, {"remedy", advice::remedy_for_warning("no_authentication")}});
@@ -96,15 +94,24 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = listen_for_kafka(); !status) return status;
   if (auto status = brokers_.listen(); !status) return status;
   if (auto status = claim_lake_directory(); !status) return status;
-  if (auto status = open_brokers(restart); !status) return status;
+  if (auto status = open_brokers(); !status) return status;
   if (auto status = bind_lake_directory(); !status) return status;
   security_.discover_provider(brokers_.first().admin().jobs());
   if (auto status = start_proxy(); !status) return status;
   start_sink();
   start_backups();
   serve();
-  brokers_.start_placement(restart);
+  brokers_.start(
+      [this] { request_restart(Restart::by_supervisor, "the process exits to release a replica"); });
   return {};
+}
+
+// Only the first request counts. A second signal would outlast a restart in place, and stop the new boot.
+void Node::request_restart(Restart how, std::string_view why) {
+  Restart none = Restart::none;
+  if (!restart_.compare_exchange_strong(none, how)) return;
+  shutdown_.warn(why);
+  request_stop_();
 }
 
 // Opens the port before recovery, so that clients get 503 "starting" during log replay.
@@ -130,18 +137,20 @@ Status Node::listen() {
   return {};
 }
 
-Status Node::open_brokers(const std::function<void()>& restart) {
+Status Node::open_brokers() {
   if (auto& raft = settings_.broker.raft) {
-    raft->on_snapshot_staged = [this, restart] {
-      shutdown_.warn("the process exits to load a received snapshot");
-      restart();
+    raft->on_snapshot_staged = [this] {
+      if (settings_.joins)
+        return request_restart(Restart::in_place, "the process restarts to load a received snapshot");
+      request_restart(Restart::by_supervisor, "the process exits to load a received snapshot");
+    };
+    raft->on_history_changed = [this] {
+      request_restart(Restart::in_place, "the process restarts to follow a recovery");
     };
   }
   settings_.broker.metrics.process = &process_;
   settings_.broker.pacer = &pacer_;
-  Status opened = brokers_.open([this](double share) { progress_ = share; });
-  if (!opened) return with_boot_remedy(std::move(opened).error(), settings_.broker);
-  return {};
+  return brokers_.open([this](double share) { progress_ = share; });
 }
 
 Status Node::claim_lake_directory() {
@@ -363,6 +372,8 @@ void Node::start_api(auth::RouteTable& routes) {
   api.port = server_->port();
   api.placement = brokers_.agent();
   api.relay = brokers_.relay();
+  const auto& raft = settings_.broker.raft;
+  api.founds_alone = raft && !raft->join && raft->peers.size() <= 1;
   if (sink_) api.decoder = catalog::value_decoder(*sink_);
   std::vector<api::Route> table = api::api_routes();
   std::ranges::move(catalog::routes(sink_.get()), std::back_inserter(table));
@@ -398,9 +409,17 @@ void Node::serve() {
     if (auto text = descriptors_.warning()) warnings.emplace_back("descriptors", std::move(*text));
     if (auto text = security_.jwks_warning()) warnings.emplace_back("jwks", std::move(*text));
     if (auto text = sink_ ? sink_->warning() : std::nullopt) warnings.emplace_back("sink", std::move(*text));
+    if (brokers_.has_aside_copies())
+      warnings.emplace_back(
+          "copy_set_aside",
+          "this node keeps a copy that is not in service, and erasures wait for it; queenctl "
+          "cluster discard shows what deleting it would lose");
   };
   extensions.placement = brokers_.agent();
   ops::add_routes(*routes, brokers_.replicas(), std::string(kVersion), std::move(extensions));
+  ops::add_recovery_routes(*routes, brokers_.history_service(),
+                           settings_.transport ? std::string_view(settings_.transport->token) : "",
+                           ops::OnProxyPort{!serves_broker_routes()});
   dashboard::add_routes(*routes, security_.provider());
   if (serves_broker_routes())
     security_.protect(*routes, auth::TenantHeader{settings_.api.tenancy_header}, settings_.api.node_name,
@@ -427,7 +446,7 @@ void Node::stop() {
   if (heap_executor_) heap_executor_->stop();
   const auto sink_drained = std::make_shared<Event>();
   if (sink_) sink_->drain([sink_drained] { sink_drained->set(); });
-  const bool restart = needs_restart();
+  const bool restart = restart_ != Restart::none;
   resign();
   hand_over_ephemeral(restart ? kRestartGraceUs : kHandOverUs);
   security_.stop();  // before the drain, which would wait for the requests that wait for the JWKS
@@ -442,6 +461,7 @@ void Node::stop() {
     sink_readers_->stop();
   }
   if (placement::Relay* relay = brokers_.relay()) relay->stop();
+  brokers_.stop_history_service();
   if (proxy_) proxy_->stop();
   if (proxy_server_) proxy_server_->stop();
   if (kafka_.server) kafka_.server->stop();

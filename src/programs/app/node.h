@@ -30,17 +30,18 @@ class Node {
   Node(NodeSettings settings, Clock& clock, Random& random, LogSink& log);
   ~Node();
   // Binds the ports, recovers and starts serving, without waiting for a leader. Any error is fatal.
-  // `request_stop` is called, on any thread, when needs_restart() becomes true.
+  // `request_stop` is called once, on any thread, when restart() changes.
   Status start(std::function<void()> request_stop);
-  // Returns true once the process must start again, as it must to load a snapshot of a group that every node
-  // has.
-  bool needs_restart() const { return needs_restart_; }
+  // Whether the node needs a new boot, as it does to load a snapshot of a group that every node has.
+  enum class Restart : std::uint8_t { none, by_supervisor, in_place };
+  Restart restart() const { return restart_; }
   // Drains requests and stops all modules. Blocks; draining is bounded by the grace periods.
   void stop();
 
  private:
   Status listen();
-  Status open_brokers(const std::function<void()>& restart);
+  void request_restart(Restart how, std::string_view why);
+  Status open_brokers();
   Status claim_lake_directory();
   Status bind_lake_directory();
   Status start_proxy();
@@ -67,7 +68,8 @@ class Node {
   Logger boot_, shutdown_;
   Pacer pacer_{clock_};  // of all Raft groups and sinks
   std::atomic<double> progress_{0};
-  std::atomic<bool> needs_restart_{false};
+  std::atomic<Restart> restart_{Restart::none};
+  std::function<void()> request_stop_;
   DescriptorMonitor descriptors_;
   SystemProcessProbe process_;
   HeapTrimmer heap_{resident_anonymous_bytes, trim_heap};

@@ -4,9 +4,12 @@
 #include <set>
 
 #include "app/exposure.h"
+#include "app/join.h"
 #include "base/text.h"
+#include "broker/directory_lock.h"
 #include "config/address.h"
 #include "config/report.h"
+#include "disk/disk.h"
 #include "qlog/format/record.h"
 
 namespace queen::app {
@@ -16,14 +19,33 @@ using config::kMsAsUs, config::Reader, config::Setting;
 
 constexpr std::size_t kDigestChars = 16;
 
+// Returns the number of groups for tenants if QUEEN_RAFT_GROUPS is not set. A data directory with placement
+// keeps the number that it was created with, because the default was 1 in release 0.2.
+std::size_t default_group_count(Reader& in) {
+  if (config::parse_number(in.other("QUEEN_RAFT_REPLICAS"), 1, INT64_MAX) == std::nullopt) return 1;
+
+  std::string directory = in.other("QUEEN_RAFT_DIR");
+  if (directory.empty()) directory = broker::kDefaultDataDirectory;
+  // The boot reports a file that cannot be read.
+  const auto recorded = broker::load_tenant_groups(*disk::make_posix_disk(), directory);
+  const bool is_placed = recorded && *recorded && (*recorded)->placed();
+  return is_placed ? (*recorded)->count() - 1 : placement::kDefaultGroups;
+}
+
 void read_tenant_groups(Reader& in, NodeSettings& node) {
   in.section("Node and data directory");
   broker::TenantGroups& out = node.groups.tenants;
-  std::size_t count = out.count();
-  in.integer(count, "QUEEN_RAFT_GROUPS", {1, broker::TenantGroups::kGroupsMax},
-             "Number of independent Raft groups over which the tenants are spread. Group N uses the peer "
-             "port plus N. Must be the same on every node, and cannot be changed later.");
+  std::size_t count = default_group_count(in);
+  const Setting& groups =
+      in.integer(count, "QUEEN_RAFT_GROUPS", {1, broker::TenantGroups::kGroupsMax},
+                 "Number of independent Raft groups over which the tenants are spread. "
+                 "Must be the same on every node, and cannot be changed later. With QUEEN_RAFT_REPLICAS the "
+                 "default is 8, or what the data directory was created with.");
   node.placement = placement::read_settings(in, count);
+  if (node.placement && !groups.is_set() && count != placement::kDefaultGroups)
+    in.warn(groups, fmt::format("set it to {} on every node, as this cluster was created with; a node that "
+                                "has lost its data directory would otherwise use {} and be refused",
+                                count, placement::kDefaultGroups));
   const std::size_t first = node.placement ? 1 : 0;  // after the directory group
   count += first;
   if (count > broker::TenantGroups::kGroupsMax)
@@ -80,26 +102,6 @@ void read_apply_skip(Reader& in, GroupSettings& out) {
                 item, out.tenants.count() - 1, kDigestChars);
 }
 
-// No node has all groups, and two nodes must not recover the same one, so the operator names them.
-void read_recovered_groups(Reader& in, NodeSettings& out) {
-  in.section("Placement");
-  const Setting& listed =
-      in.text("QUEEN_RAFT_FORCE_RECOVER_GROUPS",
-              "The groups that QUEEN_RAFT_FORCE_RECOVER recovers on this node, such as 0,3,5. "
-              "Name each group on one node only.");
-  if (listed.is_set() != (out.placement && out.broker.raft->force_recover))
-    in.fail("{} must be set if, and only if, QUEEN_RAFT_FORCE_RECOVER and QUEEN_RAFT_REPLICAS are",
-            listed.name);
-  if (listed.is_set() && out.placement && out.placement->standby)
-    in.reject(listed, "makes this node a voter, so unset QUEEN_RAFT_STANDBY");
-  const std::size_t last = out.groups.tenants.count() - 1;
-  for (const std::string& item : config::list_items(listed.value)) {
-    const auto group = config::parse_number(item, 0, last);
-    if (!group) return in.reject(listed, "has the item '{}': use a group from 0 to {}", item, last);
-    out.groups.force_recover.push_back(*group);
-  }
-}
-
 // The largest message is an entry, a forwarded command or an ephemeral partition. An entry has one record of
 // effects, and the payloads of a batch that its last command may overfill. A command's payloads came in one
 // request, and encryption encodes them in base64.
@@ -127,24 +129,6 @@ std::optional<peer::TlsFiles> read_peer_tls(Reader& in) {
       in.fail("{} is not set: mutual TLS requires {}, {} and {}", file->name, certificate.name, key.name,
               ca.name);
   return tls;
-}
-
-// Each node takes one port for each group, from the listed one on, and with placement one for the relay.
-void check_port_ranges(Reader& in, const NodeSettings& node) {
-  const Setting& groups = in["QUEEN_RAFT_GROUPS"];
-  const std::size_t count = node.groups.tenants.count() + (node.placement ? 1 : 0);
-  const auto port_of = [&](const std::string& first, std::size_t group) {
-    const auto address = config::add_to_port(first, group);
-    if (!address) in.reject(groups, "needs {} consecutive ports from {}", count, first);
-    return address.value_or("");
-  };
-  port_of(node.transport->listen, count - 1);
-  std::set<std::string> taken;
-  for (const replica::Peer& peer : node.broker.raft->peers)
-    for (std::size_t group = 0; group < count; ++group)
-      if (const auto [address, is_new] = taken.insert(port_of(peer.raft_address, group)); !is_new)
-        in.reject(groups, "gives {} to two nodes: keep the ports in QUEEN_RAFT_PEERS {} apart", *address,
-                  count);
 }
 
 void check_http_address(Reader& in, const std::string& advertised) {
@@ -176,8 +160,7 @@ void read_transport(Reader& in, NodeSettings& out) {
                              "the same on every node."));
   in.check_length("QUEEN_RAFT_TOKEN", tcp.token);
   tcp.tls = read_peer_tls(in);
-  if (!config::parse_address(tcp.listen)) return in.reject(listen, "must be host:port");
-  check_port_ranges(in, out);
+  if (!config::parse_address(tcp.listen)) in.reject(listen, "must be host:port");
 }
 
 // Call it after the modules have declared their settings of the section Cluster.
@@ -202,16 +185,17 @@ void read_cluster(Reader& in, NodeSettings& out) {
     in.warn(ignored, "has no effect: without QUEEN_RAFT_PEERS there is no peer port");
   if (!has_peers) out.transport.reset();
   read_apply_skip(in, out.groups);
-  read_recovered_groups(in, out);
+  declare_join_settings(in);
+  out.joins = in["QUEEN_RAFT_JOIN_ADDR"].is_set();
+  out.broker.raft->placed = out.placement.has_value();
   if (out.placement && !has_peers) in.reject(in["QUEEN_RAFT_REPLICAS"], "requires QUEEN_RAFT_PEERS");
-  if (out.placement && out.placement->standby && !out.broker.raft->join)
-    in.reject(in["QUEEN_RAFT_STANDBY"],
-              "requires QUEEN_RAFT_JOIN=true, because the founders of a cluster vote");
+  if (out.broker.raft->standby && !out.broker.raft->join)
+    in.reject(in["QUEEN_RAFT_STANDBY"], "requires --join, because the founders of a cluster vote");
   if (replicated) return;
 
   out.broker.raft.reset();
   // Ignoring one of these would leave the operator believing that the node replicates.
-  for (const char* name : {"QUEEN_RAFT_PEERS", "QUEEN_RAFT_FORCE_RECOVER", "QUEEN_RAFT_APPLY_SKIP"})
+  for (const char* name : {"QUEEN_RAFT_JOIN_ADDR", "QUEEN_RAFT_PEERS", "QUEEN_RAFT_APPLY_SKIP"})
     if (in[name].is_set())
       in.reject(in[name], "requires QUEEN_RAFT_REPLICATOR=raft; the local replicator has no peers");
   for (const Setting& setting : in.settings())
@@ -404,17 +388,7 @@ broker::Settings broker_of_group(broker::Settings node, const GroupSettings& gro
   if (!node.raft) return node;
   node.raft->group = group;
   node.raft->groups = groups.tenants.count();
-  if (groups.tenants.placed()) node.raft->force_recover = std::ranges::count(groups.force_recover, group) > 0;
   node.raft->apply_skip = groups.apply_skip[group];
-  for (replica::Peer& peer : node.raft->peers)
-    peer.raft_address = config::add_to_port(peer.raft_address, group).value_or("");
-  return node;
-}
-
-peer::TcpSettings transport_of_group(peer::TcpSettings node, const GroupSettings& groups, std::size_t group) {
-  node.group = static_cast<std::uint16_t>(group);
-  node.shared_settings = groups.tenants.fingerprint();
-  node.listen = config::add_to_port(node.listen, group).value_or("");
   return node;
 }
 

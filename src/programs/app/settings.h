@@ -26,8 +26,6 @@ namespace queen::app {
 struct GroupSettings {
   broker::TenantGroups tenants;
   std::vector<std::vector<replica::EntryToSkip>> apply_skip;  // by group
-  std::vector<std::size_t>
-      force_recover;         // with placement, the groups that QUEEN_RAFT_FORCE_RECOVER applies to
   std::size_t open_max = 1;  // the most groups on this node, which share its budgets
 };
 
@@ -39,13 +37,14 @@ struct NodeSettings {
   auth::Settings security;
   api::ApiSettings api;
   broker::Settings broker;
-  GroupSettings groups;                           // each group adapts `broker` and `transport`
+  GroupSettings groups;                           // each group adapts `broker`
   std::optional<placement::Settings> placement;   // set if QUEEN_RAFT_REPLICAS is
   std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list
   std::unique_ptr<crypto::PayloadCipher> cipher;  // null without a key; `api` and `broker` borrow it
   std::optional<sink::SinkSettings> sink;         // set if QUEEN_S3_EMBEDDED is on
   std::optional<proxy::Settings> proxy;           // set if QUEEN_PROXY_EMBEDDED is on
   std::optional<kafka::Settings> kafka;           // set if QUEEN_KAFKA_EMBEDDED is on
+  bool joins = false;                             // QUEEN_RAFT_JOIN_ADDR is set
   std::string ca_file;                            // SSL_CERT_FILE: extra CA certificates for the S3 client
   std::uint64_t descriptors_max = 1024;           // RLIMIT_NOFILE
   std::int64_t backup_idle_us = 2 * kMinuteUs;
@@ -63,8 +62,7 @@ struct Host {
 // Declares every setting of the node in `in`. Changes nothing on disk. Errors: invalid, naming the setting.
 Result<NodeSettings> read_settings(config::Reader& in, const Host& host);
 
-// Each converts the settings of the node into those of one group.
+// Converts the settings of the node into those of one group.
 broker::Settings broker_of_group(broker::Settings node, const GroupSettings& groups, std::size_t group);
-peer::TcpSettings transport_of_group(peer::TcpSettings node, const GroupSettings& groups, std::size_t group);
 
 }  // namespace queen::app

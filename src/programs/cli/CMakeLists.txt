@@ -21,8 +21,10 @@ target_link_libraries(queen_cli_framework
 # The commands that read or write stored data.
 queen_add_module(cli
   backup/archive_reader.cc
+  backup/archive_file.cc
   backup/archive_format.cc
   backup/commands.cc
+  backup/download.cc
   data/commands.cc
   data/directory.cc
   data/dump.cc
@@ -77,6 +79,7 @@ queen_add_module(cli_commands
   commands/push/pusher.cc
   commands/push/record.cc
   commands/queue.cc
+  commands/recover.cc
   commands/search.cc
   commands/seek.cc
   commands/status.cc

@@ -1,6 +1,7 @@
 queen_add_module(ops
   ops.cc
-  prometheus.cc)
+  prometheus.cc
+  recovery_routes.cc)
 target_link_libraries(queen_ops PUBLIC queen_api)
 
 if(BUILD_TESTING)

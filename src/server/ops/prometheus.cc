@@ -11,6 +11,7 @@
 #include "broker/quota/held_memory.h"
 #include "ephemeral/engine.h"
 #include "ops/ops.h"
+#include "placement/move_watch.h"
 #include "query/state/state_reads.h"
 
 namespace queen::ops {
@@ -218,6 +219,10 @@ void write_members(MetricsPage& out, const replica::ClusterStatus& cluster) {
              "Age of the oldest committed entry that the member lacks.");
   for (const auto& member : cluster.progress)
     out.sample({{"node", std::to_string(member.id.value)}}, static_cast<double>(member.lag_us) / 1e6);
+  out.family("queen_raft_member_has_copy", Type::Gauge,
+             "0 while the member has not loaded its first snapshot, or has lost its data.");
+  for (const auto& member : cluster.progress)
+    out.sample({{"node", std::to_string(member.id.value)}}, !member.no_copy);
 }
 
 void write_queues(MetricsPage& out, broker::Broker& broker, const broker::Health& health) {
@@ -405,6 +410,24 @@ void write_state(MetricsPage& out, const std::vector<broker::Broker*>& brokers) 
   write_tenant_memory(out, brokers);
 }
 
+// Every node reports these of every group, so they remain when all nodes of a group are down.
+void write_placed_groups(MetricsPage& out, const placement::View& view) {
+  out.family("queen_placement_has_leader", Type::Gauge, "1 while a node that responds leads the group.");
+  for (std::size_t group = 1; group < view.map.groups.size(); ++group)
+    out.sample({{"group", std::to_string(group)}}, view.leader(group) != NodeId{});
+
+  out.family("queen_placement_move_stalled", Type::Gauge,
+             "1 while a new replica of the group makes no progress.");
+  for (std::size_t group = 1; group < view.map.groups.size(); ++group) {
+    const auto is_stalled = [&](const placement::Replica& one) {
+      return one.state == placement::ReplicaState::joining &&
+             !placement::stall_of_move(view, group, one.node).empty();
+    };
+    out.sample({{"group", std::to_string(group)}},
+               std::ranges::any_of(view.map.groups[group].replicas, is_stalled));
+  }
+}
+
 }  // namespace
 
 http::Response prometheus_response(const broker::Replicas& replicas, const Warnings& of_process,
@@ -475,6 +498,7 @@ std::string placement_metrics(const placement::View& view) {
         });
     out.sample({{"group", std::to_string(group)}}, std::max<std::int64_t>(view.replicas - sound, 0));
   }
+  write_placed_groups(out, view);
   return out.text();
 }
 

@@ -18,8 +18,8 @@ broker::Settings with_peers(std::size_t peers, bool join = false) {
   return settings;
 }
 
-std::string remedy(const broker::Settings& settings) {
-  return with_boot_remedy({Errc::corrupt, "damage"}, settings).what;
+std::string remedy(const broker::Settings& settings, Replaceable replaceable = Replaceable::yes) {
+  return with_boot_remedy({Errc::corrupt, "damage"}, settings, replaceable).what;
 }
 
 TEST(BootRemedy, ANodeWithoutPeersIsRestored) {
@@ -32,21 +32,18 @@ TEST(BootRemedy, AMemberIsEmptied) {
     EXPECT_THAT(remedy(settings), AllOf(HasSubstr("empty the directory /data"), Not(HasSubstr("backup"))));
 }
 
-TEST(BootRemedy, AFounderMayHaveGainedMembers) {
-  EXPECT_THAT(remedy(with_peers(1)),
-              AllOf(HasSubstr("QUEEN_RAFT_JOIN=true"), HasSubstr("if there is no other member")));
+TEST(BootRemedy, ALoneFounderIsToldToJoin) {
+  EXPECT_THAT(remedy(with_peers(1)), HasSubstr("start it again with --join"));
 }
 
-TEST(BootRemedy, TheSurvivorOfAClusterIsKept) {
-  broker::Settings settings = with_peers(3);
-  settings.raft->force_recover = true;
-  EXPECT_THAT(remedy(settings), AllOf(HasSubstr("keep it"), Not(HasSubstr("empty"))));
+TEST(BootRemedy, AMemberIsKeptUnlessOthersServeItsData) {
+  EXPECT_THAT(remedy(with_peers(3), Replaceable::no), AllOf(HasSubstr("keep it"), Not(HasSubstr("empty"))));
 }
 
 TEST(BootRemedy, IntactDataIsNeverGivenUp) {
   for (const Error& error :
        {Error{Errc::invalid, "x"}, Error{Errc::busy, "x"}, Error{Errc::corrupt, "x", EIO}})
-    EXPECT_EQ(with_boot_remedy(error, with_peers(3)).what, "x");
+    EXPECT_EQ(with_boot_remedy(error, with_peers(3), Replaceable::yes).what, "x");
 }
 
 }  // namespace

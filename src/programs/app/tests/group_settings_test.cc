@@ -20,7 +20,7 @@ Result<NodeSettings> node_of_three_groups(Environment environment) {
   return read_settings(in, {});
 }
 
-TEST(GroupSettings, GivesEachGroupItsDirectoryPortsAndSkips) {
+TEST(GroupSettings, GivesEachGroupItsDirectoryAndSkips) {
   const auto node = node_of_three_groups({{"QUEEN_RAFT_APPLY_SKIP", "5, g2/7:0123456789ABCDEF"}});
   ASSERT_TRUE(node) << node.error().what;
   broker::Settings settings;
@@ -29,11 +29,14 @@ TEST(GroupSettings, GivesEachGroupItsDirectoryPortsAndSkips) {
   EXPECT_EQ(broker_of_group(settings, node->groups, 0).directory, "/data");
   const broker::Settings last = broker_of_group(settings, node->groups, 2);
   EXPECT_EQ(last.directory, "/data/groups/g2");
-  EXPECT_EQ(last.raft->peers[0].raft_address, "[::1]:7402");
+  EXPECT_EQ(last.raft->peers[0].raft_address, "[::1]:7400");
   ASSERT_EQ(last.raft->apply_skip.size(), 1U);
   EXPECT_EQ(last.raft->apply_skip[0].index, EntryIndex{7});
   EXPECT_EQ(last.raft->apply_skip[0].digest, "0123456789abcdef");
-  EXPECT_EQ(transport_of_group(*node->transport, node->groups, 2).listen, "[::1]:7402");
+}
+
+TEST(GroupSettings, NeedsOnePortPerNode) {
+  EXPECT_TRUE(node_of_three_groups({{"QUEEN_RAFT_PEERS", "1=a:65534/a:1,2=a:65535/a:2"}}));
 }
 
 TEST(GroupSettings, RejectsInvalidValues) {
@@ -48,13 +51,11 @@ TEST(GroupSettings, RejectsInvalidValues) {
       {"QUEEN_RAFT_APPLY_SKIP", "0"},
       {"QUEEN_RAFT_APPLY_SKIP", "g3/5"},
       {"QUEEN_RAFT_APPLY_SKIP", "5:"},
-      {"QUEEN_RAFT_APPLY_SKIP", "5:0123456789abcdeg"},
-      {"QUEEN_RAFT_PEERS", "1=a:7400/a:1,2=a:7402/a:2"},
-      {"QUEEN_RAFT_PEERS", "1=a:7400/a:1,2=b:65534/b:1"}};
+      {"QUEEN_RAFT_APPLY_SKIP", "5:0123456789abcdeg"}};
   for (const auto& [name, value] : invalid) {
     const auto node = node_of_three_groups({{name, value}});
     ASSERT_FALSE(node) << name << "=" << value;
-    EXPECT_THAT(node.error().what, HasSubstr(name == "QUEEN_RAFT_PEERS" ? "QUEEN_RAFT_GROUPS" : name));
+    EXPECT_THAT(node.error().what, HasSubstr(name));
   }
 }
 

@@ -258,8 +258,10 @@ TEST(ClusterSettings, ErrorsNameVariableAndReason) {
       {"QUEEN_RAFT_PEERS", "1=a:1/a:2,2=a:1/b:2", "a:1 to two nodes"},
       {"QUEEN_RAFT_PEERS", "1=a:1/a:2", "does not list this node"},
       {"QUEEN_RAFT_LISTEN", "7400", "host:port"},
-      {"QUEEN_RAFT_FORCE_RECOVER", "1", "this node's id, 2"},
-      {"QUEEN_RAFT_FORCE_RECOVER", "true", "this node's id, 2"},
+      {"QUEEN_RAFT_FORCE_RECOVER", "2", "queenctl cluster recover"},
+      {"QUEEN_RAFT_FORCE_RECOVER_GROUPS", "0", "queenctl cluster recover"},
+      {"QUEEN_RAFT_JOIN_ADDR", "a:7400,b", "the item 'b'"},
+      {"QUEEN_RAFT_STANDBY", "true", "requires --join"},
       {"QUEEN_RAFT_ELECTION_MS", "199", "twice"},
       {"QUEEN_RAFT_TLS_CERT", "node.pem", "QUEEN_RAFT_TLS_KEY is not set"}};
   for (const auto& [name, value, reason] : cases) {

@@ -15,7 +15,7 @@ This page is the output of `queenctl docs`. For an introduction, see [Using quee
 
 ## Exit status
 
-| Status | Commands that call a server | `data`, `verify-backup`, `restore`, and the `lake` commands that take `--lake` |
+| Status | Commands that call a server | `data`, `verify-backup`, `restore`, `restore-empty`, and the `lake` commands that take `--lake` |
 |---|---|---|
 | 0 | Success | The data is intact |
 | 1 | Bad usage or input; the server rejected the request; `doctor` found a failure | Damage was found |

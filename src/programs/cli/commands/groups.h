@@ -43,6 +43,9 @@ Group with_partition_controls(Group group);
 Group with_cg_controls(Group group);
 
 Command search_command();  // of `messages`
+// These two are of `cluster`, in recover.cc.
+Command recover_command();
+Command discard_command();
 
 // Parts of `lake`, in lake/sink.cc and lake/maintenance.cc.
 std::vector<Command> lake_sink_commands();

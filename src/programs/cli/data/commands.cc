@@ -4,12 +4,14 @@
 #include <csignal>
 
 #include "base/strings.h"
+#include "broker/tenant_groups.h"
 #include "cli/commands/groups.h"
 #include "cli/data/directory.h"
 #include "cli/data/dump.h"
 #include "cli/data/verify.h"
 #include "cli/framework/invocation.h"
 #include "qlog/recovery/truncation_marker.h"
+#include "replica/histories/history_store.h"
 
 namespace queen::cli {
 namespace {
@@ -58,6 +60,48 @@ Outcome run_data_truncate(Invocation& in) {
   in.out().line(
       fmt::format("The next start removes entry {} and all later ones, and keeps their bytes in {}/cut.",
                   first.value, directory));
+  return Exit::ok;
+}
+
+// Only saves the plan. The node's next start carries it out, as it does a plan of `queenctl cluster recover`.
+Outcome run_data_recover(Invocation& in) {
+  const auto disk = disk::make_posix_disk();
+  const std::string root = in.text("DIR").value_or("");
+  const auto recorded = broker::load_tenant_groups(*disk, root);
+  if (!recorded) return {Exit::unusable, recorded.error().what};
+  const broker::TenantGroups groups = recorded->value_or(broker::TenantGroups());
+  const auto group = static_cast<std::uint64_t>(in.integer("group").value_or(0));
+  if (group >= groups.count() || (groups.count() > 1 && !in.has("group")))
+    return {Exit::unusable, fmt::format("--group must be from 0 to {}", groups.count() - 1)};
+
+  // A running node holds the lock of group 0, whichever of its other groups are open.
+  const auto lock = lock_directory_shared(groups.directory_of(root, 0));
+  if (!lock) return {Exit::unusable, lock.error().what};
+  const std::string directory = groups.directory_of(root, group);
+  if (!disk->exists(directory + "/raft/state.json").value_or(false) ||
+      !replica::may_hold_entries(*disk, directory))
+    return {Exit::unusable,
+            fmt::format("{} has no data of a cluster member; use a node that has", directory)};
+
+  SystemRandom random;
+  const auto store =
+      replica::HistoryStore::open(*disk, root, groups.count(), random, Logger(null_log(), "raft"));
+  if (!store) return {Exit::unusable, store.error().what};
+  in.out().note(
+      "LOST: all that the other members have acknowledged beyond this copy, or will acknowledge, and all "
+      "that "
+      "follows any damage in its log. Members that it reaches set their copies aside, so rehearse only with "
+      "another QUEEN_RAFT_TOKEN.");
+  if (Outcome confirmed = in.confirm(fmt::format("Make {} the only voter", directory)); !confirmed.ok())
+    return confirmed;
+
+  if (!(*store)->pending_order(group)) {
+    const Status saved = (*store)->accept({.group = static_cast<std::uint32_t>(group),
+                                           .next = replica::HistoryId{random.next() | 1},
+                                           .gives_up = (*store)->histories(group).live()});
+    if (!saved) return {Exit::unusable, saved.error().what};
+  }
+  in.out().line("The next start makes this node the only voter, and logs which entries it keeps.");
   return Exit::ok;
 }
 
@@ -113,36 +157,45 @@ Group data_commands() {
   constexpr Option kDirectory{"DIR", Type::file, "The data directory (QUEEN_RAFT_DIR)"};
   constexpr std::string_view kStatuses =
       "Exit status: 0 success, 1 damage found, 2 usage error or unreadable input.";
-  return {
-      .name = "data",
-      .summary = "Inspect the data directory of a stopped node",
-      .commands = {{.name = "verify",
-                    .summary = "Run all startup and scrub integrity checks",
-                    .options = {kDirectory, {"--json", Type::flag, "One JSON document instead of text"}},
-                    .examples = {"queenctl data verify /var/lib/queen/raft"},
-                    .run = run_data_verify,
-                    .details = kStatuses},
-                   {.name = "dump",
-                    .summary = "List records and rows, one line each",
-                    .options = {kDirectory,
-                                {"--log", Type::text, "Only this log, by its number"},
-                                {"--queue", Type::text, "Only the logs of this queue"},
-                                {"--tenant", Type::text, "The tenant of --queue, if not the default tenant"},
-                                {"--from", Type::integer, "Only records of this entry and later ones"},
-                                {"--keyspace", Type::text, "Only rows of this table of the store"},
-                                {"--json", Type::flag, "One JSON object per line"},
-                                {"--payloads", Type::flag, "Include message payloads and stored values"}},
-                    .examples = {"queenctl data dump /var/lib/queen/raft --queue orders --payloads"},
-                    .run = run_data_dump,
-                    .details = kStatuses},
-                   {.name = "truncate",
-                    .summary = "Give up a damaged entry after the last checkpoint, and all later ones",
-                    .options = {kDirectory,
-                                {"--from!", Type::integer, "The entry that the refused start names"}},
-                    .examples = {"queenctl data truncate /var/lib/queen/raft --from 5121"},
-                    .run = run_data_truncate,
-                    .details = "This loses acknowledged writes. A member of a cluster does not need it."}},
-      .usage_error = Exit::unusable};
+  return {.name = "data",
+          .summary = "Inspect the data directory of a stopped node",
+          .commands =
+              {{.name = "verify",
+                .summary = "Run all startup and scrub integrity checks",
+                .options = {kDirectory, {"--json", Type::flag, "One JSON document instead of text"}},
+                .examples = {"queenctl data verify /var/lib/queen/raft"},
+                .run = run_data_verify,
+                .details = kStatuses},
+               {.name = "dump",
+                .summary = "List records and rows, one line each",
+                .options = {kDirectory,
+                            {"--log", Type::text, "Only this log, by its number"},
+                            {"--queue", Type::text, "Only the logs of this queue"},
+                            {"--tenant", Type::text, "The tenant of --queue, if not the default tenant"},
+                            {"--from", Type::integer, "Only records of this entry and later ones"},
+                            {"--keyspace", Type::text, "Only rows of this table of the store"},
+                            {"--json", Type::flag, "One JSON object per line"},
+                            {"--payloads", Type::flag, "Include message payloads and stored values"}},
+                .examples = {"queenctl data dump /var/lib/queen/raft --queue orders --payloads"},
+                .run = run_data_dump,
+                .details = kStatuses},
+               {.name = "truncate",
+                .summary = "Give up a damaged entry after the last checkpoint, and all later ones",
+                .options = {kDirectory, {"--from!", Type::integer, "The entry that the refused start names"}},
+                .examples = {"queenctl data truncate /var/lib/queen/raft --from 5121"},
+                .run = run_data_truncate,
+                .details = "This loses acknowledged writes. A member of a cluster does not need it."},
+               {.name = "recover",
+                .summary = "Make the last copy of a Raft group its only voter at the next start",
+                .options = {kDirectory,
+                            {"--group", Type::integer, "The Raft group, if there are several"},
+                            kYesOption},
+                .examples = {"queenctl data recover /var/lib/queen/raft"},
+                .run = run_data_recover,
+                .details =
+                    "This can lose acknowledged writes, and cannot compare copies. Use it only if the node "
+                    "cannot start, or the cluster is too old for queenctl cluster recover."}},
+          .usage_error = Exit::unusable};
 }
 
 }  // namespace queen::cli

@@ -35,6 +35,7 @@ http_client::Settings client_settings_for(const Endpoint& endpoint) {
 std::vector<std::string> request_headers(const Endpoint& endpoint, const std::string& token,
                                          const Request& request) {
   std::vector<std::string> headers = {"Expect:"};  // libcurl would wait for status 100 before a longer body
+  headers.insert(headers.end(), request.headers.begin(), request.headers.end());
   if (request.method != "GET") headers.push_back(fmt::format("Content-Type: {}", request.content_type));
 
   if (request.path.starts_with("/api/cp/")) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "cli/framework/outcome.h"
 
@@ -40,6 +41,7 @@ struct Request {
   bool interruptible = true;  // false for a request that cleans up after Ctrl-C
   // If set, it can forbid repeating a request that may have taken effect.
   std::function<bool()> may_repeat = {};
+  std::vector<std::string> headers = {};  // further ones, as `name: value`
 };
 
 struct Response {

@@ -46,6 +46,15 @@ bool name_different_servers(const ContextValues& first, const ContextValues& sec
          one->second != other->second + "/";
 }
 
+// Returns the line that the user types, in lower case, or nullopt if there is no terminal.
+std::optional<std::string> ask_on_terminal(std::string_view prompt) {
+  if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return std::nullopt;
+  std::fputs(printable(prompt).c_str(), stderr);
+  std::array<char, 2048> typed{};
+  const bool read = std::fgets(typed.data(), typed.size(), stdin) != nullptr;
+  return read ? lower_ascii(trim(typed.data())) : "";
+}
+
 }  // namespace
 
 Invocation::Invocation(const Command& command, Arguments arguments)
@@ -132,14 +141,19 @@ Expected<std::string> Invocation::call(const Request& request) {
   return std::move(response->body);
 }
 
+Outcome Invocation::confirm_by_typing(std::string_view prompt, std::string_view expected) const {
+  if (flag("yes")) return {};
+  auto reply = ask_on_terminal(fmt::format("{}: ", prompt));
+  if (!reply) return {Exit::user, "there is no terminal to ask on; pass --yes to confirm"};
+  std::erase(*reply, ' ');
+  return *reply == expected ? Outcome() : Outcome(Exit::user, "cancelled; nothing was changed");
+}
+
 Outcome Invocation::confirm(std::string_view action) const {
   if (flag("yes")) return {};
-  if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0)
+  const auto reply = ask_on_terminal(fmt::format("{}? [y/N] ", action));
+  if (!reply)
     return {Exit::user, fmt::format("{}? There is no terminal to ask on; pass --yes to confirm", action)};
-  std::fputs(fmt::format("{}? [y/N] ", printable(action)).c_str(), stderr);
-  std::array<char, 64> typed{};
-  const bool read = std::fgets(typed.data(), typed.size(), stdin) != nullptr;
-  const std::string reply = read ? lower_ascii(trim(typed.data())) : "";
   return reply == "y" || reply == "yes" ? Outcome() : Outcome(Exit::user, "cancelled; nothing was changed");
 }
 

@@ -48,6 +48,8 @@ class Invocation {
 
   // Succeeds if --yes was given or the user confirms `action` ("Delete queue orders") on the terminal.
   Outcome confirm(std::string_view action) const;
+  // The same for an action that loses data, where the user has to type `expected`. Spaces do not count.
+  Outcome confirm_by_typing(std::string_view prompt, std::string_view expected) const;
 
   Output& out() { return output_; }
   const Command& command() const { return command_; }
