@@ -9,7 +9,7 @@
 namespace queen::advice {
 
 inline std::string_view remedy_for_warning(std::string_view code) {
-  constexpr std::array<std::pair<std::string_view, std::string_view>, 10> kRemedies = {{
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 12> kRemedies = {{
       {"disk", "Enlarge the volume, or shorten the retention of the largest queues (queenctl queue list)."},
       {"damaged",
        "Check the disk. A member of a cluster copies the records from another within seconds; if it cannot, "
@@ -27,6 +27,12 @@ inline std::string_view remedy_for_warning(std::string_view code) {
       {"no_authentication",
        "Whoever reaches that port can read and delete all data. Set JWT_ENABLED for the HTTP and Kafka ports "
        "and QUEEN_RAFT_TOKEN for the peer port, or bind a loopback address."},
+      {"copy_set_aside",
+       "The copy may have writes that no other has. It takes disk space, and erasures wait for it. "
+       "queenctl cluster discard shows what deleting it would lose, and asks first."},
+      {"founds_alone",
+       "Its QUEEN_RAFT_PEERS lists only itself. Add --join with the peer address of another member to its "
+       "command line."},
       {"clock_lead", "Synchronize the clocks of all nodes with NTP."},
   }};
   const auto* found = std::ranges::find_if(kRemedies, [&](const auto& row) { return row.first == code; });

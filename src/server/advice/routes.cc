@@ -67,7 +67,6 @@ Task<api::Reply<AdviceList>> cluster_advice(api::Request& request) {
   const query::StateReads& state = request.broker().queries().state();
   cluster->old_data_version = state.require_data_version("", machine::kDataVersion).has_value();
   const placement::Agent* agent = request.settings().placement;
-  cluster->placed = agent != nullptr;
   AdviceList out;
   advise_on_cluster(*cluster, out);
   if (agent != nullptr && request.context->group.number == placement::kDirectoryGroup)

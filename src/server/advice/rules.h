@@ -15,14 +15,14 @@ namespace queen::advice {
 
 // Advice is ordered by severity and then by rule, so causes come before their effects.
 BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
-BOOST_DEFINE_ENUM_CLASS(Rule, no_leader, node_unreachable, node_fault, node_disk, node_damaged, node_behind,
-                        node_warning, replicas_unreachable, replica_problem, group_no_leader, group_blocked,
-                        move_stalled, orphaned_replica, shared_zone, even_voters, mixed_versions,
-                        lake_unavailable, lake_loss, lake_behind, lake_error, lake_columns, lake_skipped,
-                        unreadable_message, held_partition, crashing_message, held_lease, failing_message,
-                        paused, no_consumer, concurrency_limit, rate_limit, partition_rate_limit,
-                        serial_share_group, slow_consumers, queue_full, compaction_held, dead_letters,
-                        dropped_messages)
+BOOST_DEFINE_ENUM_CLASS(Rule, two_histories, no_leader, node_unreachable, node_fault, node_disk, node_damaged,
+                        node_behind, node_warning, replicas_unreachable, replica_problem, group_no_leader,
+                        group_blocked, move_stalled, orphaned_replica, shared_zone, even_voters,
+                        mixed_versions, lake_unavailable, lake_loss, lake_behind, lake_error, lake_columns,
+                        lake_skipped, unreadable_message, held_partition, crashing_message, held_lease,
+                        failing_message, paused, no_consumer, concurrency_limit, rate_limit,
+                        partition_rate_limit, serial_share_group, slow_consumers, queue_full, compaction_held,
+                        dead_letters, dropped_messages)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};
@@ -147,19 +147,26 @@ struct NodeFacts {
   std::optional<std::string> error;
   DiskFacts disk;
   std::vector<WarningFacts> warnings;
+  std::optional<double> lag_seconds;
+  std::uint64_t lag_group = 0;
+  std::vector<std::uint64_t> two_histories;
 };
 BOOST_DESCRIBE_STRUCT(NodeFacts, (),
                       (node_id, damaged_files, lag_entries, committed_index, applied_index, reachable, role,
-                       raft_addr, version, error, disk, warnings))
+                       raft_addr, version, error, disk, warnings, lag_seconds, lag_group, two_histories))
 struct ClusterFacts {
   std::optional<std::uint64_t> leader_id;
   std::vector<NodeFacts> members;
   bool old_data_version = false;  // the cluster's is below that of this build
-  bool placed = false;
 };
 BOOST_DESCRIBE_STRUCT(ClusterFacts, (), (leader_id, members))
 void advise_on_cluster(const ClusterFacts& cluster, AdviceList& out);
 void advise_on_placement(const placement::View& view, AdviceList& out);
+// For a Raft group that has stopped until an operator chooses between two histories.
+Advice two_histories_advice(std::uint64_t group);
+
+// Prints what a recovery would keep and lose, and changes nothing.
+inline constexpr const char* kShowRecovery = "queenctl cluster recover --dry-run";
 
 // Returns `1 message` or `2 messages`.
 std::string counted(std::uint64_t count, std::string_view noun);

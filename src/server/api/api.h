@@ -86,7 +86,8 @@ struct ApiSettings {
   std::string version = "0";                                   // product version reported in /openapi.json
   std::vector<std::pair<std::string, std::string>> effective;  // see config::shareable_values()
   std::vector<std::string>
-      open_ports;  // a sentence for each port that other machines use without a credential
+      open_ports;             // a sentence for each port that other machines use without a credential
+  bool founds_alone = false;  // on an empty directory, the node would found a cluster with no other member
 };
 
 // `memory_bytes` is the memory limit of the process.

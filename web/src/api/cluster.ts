@@ -8,6 +8,9 @@ interface NodeBase {
   httpAddr: string;
   /** Entries behind the leader, as the leader sees it. */
   lagEntries?: number | null;
+  /** The worst over its Raft groups. Null if that is unknown, or if it has no copy of one. */
+  lagSeconds?: number | null;
+  noCopyOf?: number[];
   heartbeatAgeMs?: number | null;
 }
 
@@ -56,11 +59,19 @@ export interface Replica {
   problem: string | null;
 }
 
+export interface PlacedGroup {
+  group: number;
+  leader: number | null;
+  blocked: string | null;
+  pinned: boolean;
+  replicas: Replica[];
+}
+
 export interface Placement {
   replicas: number;
   settled: boolean;
   nodes: PlacedNode[];
-  groups: { group: number; leader: number | null; replicas: Replica[] }[];
+  groups: PlacedGroup[];
 }
 
 const PLACEMENT = 'api/v1/system/raft/placement';

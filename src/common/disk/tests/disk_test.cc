@@ -338,6 +338,28 @@ TEST(RamDisk, CrashAnyKeepsDirectoryChangesIndependently) {
   for (const bool combination : seen) EXPECT_TRUE(combination);
 }
 
+TEST(RamDisk, ADirectoryThatMovesToAnotherParentKeepsExactlyOneName) {
+  bool seen[2] = {};
+  for (std::uint64_t seed = 0; seed < 20; ++seed) {
+    RamDisk disk;
+    SeededRandom random(seed);
+    ASSERT_TRUE(disk.make_dirs("/from/moved"));
+    ASSERT_TRUE(disk.make_dirs("/to"));
+    for (const char* directory : {"/", "/from"}) ASSERT_TRUE(disk.sync_dir(directory));
+    ASSERT_TRUE(disk.rename("/from/moved", "/to/moved"));
+
+    const auto synced = disk.copy();
+    ASSERT_TRUE(synced->sync_dir("/from"));
+    synced->crash();
+    EXPECT_TRUE(*synced->exists("/to/moved"));
+
+    disk.crash_any(random);
+    ASSERT_NE(*disk.exists("/from/moved"), *disk.exists("/to/moved"));
+    seen[*disk.exists("/to/moved") ? 1 : 0] = true;
+  }
+  for (const bool outcome : seen) EXPECT_TRUE(outcome);
+}
+
 TEST(RamDisk, CrashAnyTearsOnlyUnsyncedData) {
   bool torn_mid_sector = false;
   for (std::uint64_t seed = 0; seed < 40; ++seed) {

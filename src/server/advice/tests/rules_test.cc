@@ -53,6 +53,18 @@ TEST(Advice, ALearnerDoesNotMakeAQuorum) {
   EXPECT_EQ(rules_of(advise_on_cluster, kCluster), (Rules{no_leader, node_unreachable}));
 }
 
+TEST(Advice, TwoHistoriesAreReportedOnceForEachGroup) {
+  EXPECT_EQ(rules_of(advise_on_cluster, R"({"leaderId":1,"members":[{"role":"voter"},
+      {"role":"voter","error":"x","twoHistories":[1,2]},{"role":"voter","twoHistories":[2]}]})"),
+            (Rules{two_histories, two_histories}));
+}
+
+TEST(Advice, ANodeIsBehindIfAnyOfItsGroupsIs) {
+  EXPECT_EQ(rules_of(advise_on_cluster, R"({"leaderId":1,"members":[{"role":"voter","lagSeconds":null},
+      {"role":"learner","lagSeconds":60},{"role":"learner","lagSeconds":61,"lagGroup":2}]})"),
+            Rules{node_behind});
+}
+
 // Group 1 is on nodes 1 to 3, and node 4 is empty.
 struct Placed : placement::View {
   Placed() {
@@ -92,6 +104,21 @@ TEST(Advice, AGroupWithoutALeaderIsReportedOnce) {
   EXPECT_EQ(view.rules(), Rules{group_no_leader});
   view.reports[1].replicas[0].problem = "x";
   EXPECT_EQ(view.rules(), (Rules{replica_problem, group_no_leader}));
+}
+
+TEST(Advice, AGroupWithTwoHistoriesGetsNoAdviceThatWouldReplaceAReplica) {
+  Placed view;
+  view.reports[1].replicas[0].problem = "x";
+  view.reports[1].replicas[0].two_histories = true;
+  EXPECT_EQ(view.rules(), Rules{two_histories});
+}
+
+TEST(Advice, AMoveToALiveNodeIsReportedOnceItStalls) {
+  Placed view;
+  view.map.groups[1].replicas.push_back({{4}});
+  EXPECT_EQ(view.rules(), Rules());
+  view.stalled = {{1, NodeId{4}}};
+  EXPECT_EQ(view.rules(), Rules{move_stalled});
 }
 
 TEST(Advice, ADrainWithoutRoomBlocksTheGroup) {

@@ -8,11 +8,29 @@
 #include "broker/health.h"
 #include "config/address.h"
 #include "placement/agent.h"
+#include "placement/lag.h"
 
 namespace queen::api {
 
+namespace {
+
+// Replaces the members' peer addresses with those that are in use, which come from Raft group 0. The stored
+// membership of group N may date from release 0.2, and then lists the peer port plus N.
+replica::ClusterStatus with_peer_addresses_in_use(replica::ClusterStatus status, const Context& context) {
+  const auto first = context.group.number == 0 ? nullptr : context.group.all->find(0);
+  if (!first || first->broker.cluster() == nullptr) return status;
+
+  const replica::Membership deciding = first->broker.cluster()->replication().status().membership;
+  for (replica::Member& member : status.membership.members)
+    if (const replica::Member* listed = deciding.find(member.id)) member.raft_address = listed->raft_address;
+  return status;
+}
+
+}  // namespace
+
 replica::ClusterStatus cluster_status(Context& context) {
-  if (broker::ClusterService* cluster = context.broker.cluster()) return cluster->replication().status();
+  if (broker::ClusterService* cluster = context.broker.cluster())
+    return with_peer_addresses_in_use(cluster->replication().status(), context);
   const broker::Health health = context.broker.admin().health();
   const ApiSettings& settings = context.settings;
   replica::ClusterStatus out;
@@ -63,7 +81,6 @@ struct Progress {
   std::optional<std::int64_t> heartbeat_age_ms;  // includes the age of the view
   std::optional<std::uint64_t> lag_entries;
   bool live = false, other_directory = false;
-  std::optional<double> lag_seconds{};
 };
 BOOST_DESCRIBE_STRUCT(Progress, (), (match_index, heartbeat_age_ms, lag_entries))
 
@@ -72,10 +89,61 @@ Progress progress_of(const Member& member, const ClusterStatus& status) {
   if (known == status.progress.end()) return {};
   Progress out{
       known->matched.value, {}, replica::entries_behind(status, *known), known->live, known->other_directory};
-  out.lag_seconds = static_cast<double>(known->lag_us) / kSecondUs;
   if (known->last_ack_us) out.heartbeat_age_ms = (*known->last_ack_us + status.view_age_us) / kMsUs;
   return out;
 }
+
+// The Raft groups that a response about the group of `context` covers. That of group 0 speaks for whole
+// nodes, because an operator who names no group must not miss one that is behind or has stopped.
+class CoveredGroups {
+ public:
+  explicit CoveredGroups(Context& context) {
+    statuses_.emplace_back(context.group.number, cluster_status(context));
+    if (context.group.number != 0) return;
+    if (context.settings.placement != nullptr) {
+      placed_ = context.settings.placement->view();
+      return;
+    }
+    for (std::size_t group = 1; group < group_count(context); ++group)
+      if (const SharedContext other = context.group.all->find(group))
+        statuses_.emplace_back(group, cluster_status(*other));
+  }
+
+  placement::NodeLag lag_of(NodeId node) const {
+    placement::NodeLag lag;
+    for (const auto& [group, status] : statuses_) lag.add(group, node, placement::report_members(status));
+    if (placed_) placement::add_placed_groups(*placed_, node, lag);
+    return lag;
+  }
+
+  // Returns the groups whose replica on this node has stopped on two histories. Placed groups are left to the
+  // reports of placement, which also describe replicas that take no requests.
+  std::vector<std::uint64_t> with_two_histories() const {
+    std::vector<std::uint64_t> groups;
+    for (const auto& [group, status] : statuses_)
+      if (status.problem == replica::Problem::two_histories) groups.push_back(group);
+    return groups;
+  }
+
+ private:
+  std::vector<std::pair<std::size_t, ClusterStatus>> statuses_;
+  std::shared_ptr<const placement::View> placed_;
+};
+
+struct WorstLag {
+  const placement::NodeLag lag;
+  std::optional<double> lag_seconds = lag.seconds();
+  Omitted<std::uint64_t> lag_group = only_if<std::uint64_t>(lag.lag_us > 0, lag.worst_group);
+  Omitted<std::vector<std::uint64_t>> no_copy_of = only_if(!lag.without_copy.empty(), lag.without_copy);
+  static constexpr std::array kFields{
+      field(
+          "lag_seconds",
+          "The age of the oldest committed entry that it lacks. For group 0, the worst over all its groups. "
+          "Null if that is unknown, or if it has no copy of a group."),
+      field("lag_group", "The group in which it is furthest behind."),
+      field("no_copy_of", "The groups that it should hold, and of which it has no data.")};
+};
+BOOST_DESCRIBE_STRUCT(WorstLag, (), (lag_seconds, lag_group, no_copy_of))
 
 std::optional<std::uint64_t> leader_of(const ClusterStatus& status) {
   return only_if(status.leader.value != 0, status.leader.value);
@@ -177,12 +245,17 @@ struct RaftNode : RaftCluster {
   std::optional<std::vector<Replication>> replication{};
   std::optional<std::string_view> error{};
   bool single_node = status.membership.members.size() == 1;
-  static constexpr std::array kFields{field("identity").flatten(), field("replication", "Only on a leader.")};
+  Omitted<std::vector<std::uint64_t>> two_histories{};
+  static constexpr std::array kFields{
+      field("identity").flatten(), field("replication", "Only on a leader."),
+      field("two_histories",
+            "The groups that have stopped until `queenctl cluster recover --keep` chooses.")};
 };
 BOOST_DESCRIBE_STRUCT(RaftNode, (RaftCluster),
                       (identity, hostname, state, local, reachable, last_log_index, committed_index,
                        applied_index, durable_index, inflight, log, store, disk, warnings, damaged_files,
-                       proposals, host, version, uptime_seconds, replication, error, single_node))
+                       proposals, host, version, uptime_seconds, replication, error, single_node,
+                       two_histories))
 
 // This text is also what other nodes are sent.
 std::string node_json(Context& context) {
@@ -196,6 +269,11 @@ std::string node_json(Context& context) {
   // These are not in /health, which is public and feeds the alerts: an open port may be intended.
   for (const std::string& text : context.settings.open_ports)
     out.warnings.push_back({"no_authentication", text});
+  if (context.settings.founds_alone && !out.single_node)
+    out.warnings.push_back(
+        {"founds_alone", "it would found a cluster of its own if it lost its data directory"});
+  if (auto groups = CoveredGroups(context).with_two_histories(); !groups.empty())
+    out.two_histories = std::move(groups);
   if (status.role == replica::Role::leader)
     out.replication.emplace(views_of<Replication>(status.membership.members, status));
   const std::string& error = health.stopped_cause.empty() ? status.problem_text : health.stopped_cause;
@@ -226,14 +304,15 @@ BOOST_DESCRIBE_STRUCT(UnreachableNode, (Identity), (state, reachable, hostname, 
 struct RaftMembers : RaftCluster {
   std::vector<wire::Deferred<std::variant<RaftNode, UnreachableNode>>> members{};
   Omitted<bool> placement = only_if(context.settings.placement != nullptr, true);
-  static constexpr std::array kFields{
-      field("placement", "True if QUEEN_RAFT_REPLICAS is set."),
-      field("members", "Each also has the fields of `replication` that this node has from a leader.")};
+  static constexpr std::array kFields{field("placement", "True if QUEEN_RAFT_REPLICAS is set."),
+                                      field("members",
+                                            "Each also has the fields of `replication` that this node has "
+                                            "from a leader, and the lag as in getMembership.")};
 };
 BOOST_DESCRIBE_STRUCT(RaftMembers, (RaftCluster), (members, placement))
 
 // Copies the fields of the member's response unread, because it may run another version.
-std::string member_json(const Member& member, const ClusterStatus& status,
+std::string member_json(const Member& member, const ClusterStatus& status, const CoveredGroups& groups,
                         const RequestResult<Bytes>& response) {
   std::string text;
   JsonWriter out(text);
@@ -248,6 +327,7 @@ std::string member_json(const Member& member, const ClusterStatus& status,
   copy_fields(response && request::body_fields(*response) ? *response
                                                           : to_valid_utf8(wire::to_json(unreachable)));
   if (!status.progress.empty()) copy_fields(wire::to_json(progress_of(member, status)));
+  copy_fields(wire::to_json(WorstLag{groups.lag_of(member.id)}));
   out.close('}');
   return text;
 }
@@ -297,20 +377,25 @@ Reply<RaftLiveness> liveness(Request& request) {
 struct ClusterMember {
   const Member& member;
   const ClusterStatus& status;
+  const CoveredGroups& groups;
   const Progress progress = progress_of(member, status);
   std::uint64_t node_id = member.id.value;
   bool voter = member.voter;
   std::string_view raft = member.raft_address, http = member.http_address;
   std::optional<std::uint64_t> matched = progress.match_index, lag = progress.lag_entries;
   std::optional<std::int64_t> last_ack_ms = progress.heartbeat_age_ms;
-  std::optional<double> lag_seconds = progress.lag_seconds;
+  WorstLag worst{groups.lag_of(member.id)};
   bool live = progress.live;
-  Omitted<std::string_view> state = only_if<std::string_view>(progress.other_directory, "other_directory");
+  Omitted<std::string_view> state =
+      only_if<std::string_view>(progress.other_directory || !worst.lag.without_copy.empty(),
+                                progress.other_directory ? "other_directory" : "no_copy");
+  static constexpr std::array kFields{field("worst").flatten()};
 };
 BOOST_DESCRIBE_STRUCT(ClusterMember, (),
-                      (node_id, voter, raft, http, matched, lag, lag_seconds, last_ack_ms, live, state))
+                      (node_id, voter, raft, http, matched, lag, worst, last_ack_ms, live, state))
 struct Membership {
   const ClusterStatus& status;
+  const CoveredGroups& groups;
   std::uint64_t node_id = status.self.value;
   std::string_view source = status.role == replica::Role::leader ? "leader" : "follower";
   std::optional<std::int64_t> view_age_ms = age_of_view_ms(status);
@@ -319,7 +404,7 @@ struct Membership {
   std::vector<std::uint64_t> voters = ids_of(status, MemberRole::voter);
   std::vector<std::uint64_t> learners = ids_of(status, MemberRole::learner);
   Null joint{};
-  std::vector<ClusterMember> members = views_of<ClusterMember>(status.membership.members, status);
+  std::vector<ClusterMember> members = views_of<ClusterMember>(status.membership.members, status, groups);
 };
 BOOST_DESCRIBE_STRUCT(Membership, (),
                       (node_id, source, view_age_ms, leader, term, voters, learners, joint, members))
@@ -355,7 +440,8 @@ RequestError tenant_forbidden() {
 Reply<KnownMembership> get_membership(Request& request) {
   if (request.tenant != kDefaultTenant) return membership_error(tenant_forbidden());
   const ClusterStatus status = cluster_status(*request.context);
-  return KnownMembership{"raft", {status}};
+  const CoveredGroups groups(*request.context);
+  return KnownMembership{"raft", {status, groups}};
 }
 
 struct ChangeQuery {
@@ -385,7 +471,8 @@ Task<Reply<MembershipChanged>> change_members(Request& request, MemberChange cha
     co_return RequestError{result.code, fmt::format("group {}: {}", context.group.number, result.error)};
   if (!result.ok()) co_return RequestError{result.code, result.error};
   const ClusterStatus status = cluster_status(context);
-  co_return MembershipChanged{true, {status}};
+  const CoveredGroups groups(context);
+  co_return MembershipChanged{true, {status, groups}};
 }
 
 static_assert(replica::kNodeIdMax == INT64_MAX && replica::kMembersMax == 64, "the error texts name these");
@@ -398,7 +485,7 @@ struct NewLearner {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{
       field("id").alias("nodeId").required().range(1).expected(kNodeIdText),
-      field("raft", "host:port of Raft group 0.").required().expected("host:port"),
+      field("raft", "host:port of the peer port.").required().expected("host:port"),
       field("http", "host:port").required().expected("host:port")};
 };
 BOOST_DESCRIBE_STRUCT(NewLearner, (), (id, raft, http))
@@ -406,11 +493,7 @@ BOOST_DESCRIBE_STRUCT(NewLearner, (), (id, raft, http))
 Task<Reply<MembershipChanged>> add_learner(Request& request, Body<NewLearner> in, Query<ChangeQuery> query) {
   if (!config::parse_address(in.raft)) co_return bad_request("raft must be host:port");
   if (!config::parse_address(in.http)) co_return bad_request("http must be host:port");
-  const std::size_t ports = group_count(*request.context) + (request.settings().relay != nullptr ? 1 : 0);
-  if (!config::add_to_port(in.raft, ports - 1))
-    co_return bad_request(fmt::format("raft must leave room for {} consecutive ports", ports));
-  const std::string address = config::add_to_port(in.raft, request.context->group.number).value_or("");
-  const MemberChange change{MemberChange::Kind::add_learner, {NodeId{in.id}}, address, in.http};
+  const MemberChange change{MemberChange::Kind::add_learner, {NodeId{in.id}}, in.raft, in.http};
   co_return co_await change_members(request, change, query);
 }
 
@@ -525,10 +608,11 @@ Task<std::string> members_json(Context& context) {
   const replica::ClusterStatus status = status_with_self(context);
   const PeerQuestion question{broker::PeerService::node_status, "", cluster_routes::node_json(context)};
   const PeerResults responses = co_await gather(context, status, question);
+  const cluster_routes::CoveredGroups groups(context);
   std::vector<std::string> texts;
   texts.reserve(responses.size());
   for (std::size_t i = 0; i < responses.size(); ++i)
-    texts.push_back(cluster_routes::member_json(status.membership.members[i], status, responses[i]));
+    texts.push_back(cluster_routes::member_json(status.membership.members[i], status, groups, responses[i]));
   cluster_routes::RaftMembers out{{context, status}};
   for (const std::string& text : texts) out.members.push_back({wire::raw(text)});
   co_return wire::to_json(out);

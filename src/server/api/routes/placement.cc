@@ -1,8 +1,9 @@
-// Shows where the Raft groups are, and drains nodes (docs/operations/placement.md).
+// Shows where the Raft groups are, drains nodes and moves replicas (docs/operations/placement.md).
 #include "api/routes/views.h"
 #include "base/strings.h"
 #include "placement/agent.h"
 #include "placement/balancer.h"
+#include "placement/move_watch.h"
 
 namespace queen::api::placement_routes {
 namespace {
@@ -14,11 +15,12 @@ using placement::ReplicaState;
 struct PlacedNode {
   std::uint64_t id;
   std::string zone;
-  bool standby, live, draining, drained;
+  bool standby, live, votes, draining, drained;
   std::uint64_t replicas = 0, leaders = 0, disk_bytes = 0, memory_bytes = 0;
   std::optional<std::uint64_t> replicas_max{}, disk_room_bytes{}, memory_room_bytes{};
   static constexpr std::array kFields{
-      field("drained", "It can be removed from the cluster."),
+      field("votes", "It is a voter of group 0."),
+      field("drained", "It has no replica and no vote, so it can be stopped and removed."),
       field("replicas", "Those that are joining, active or leaving."),
       field("disk_bytes", "Of their logs."),
       field("memory_bytes", "Of their rows."),
@@ -26,7 +28,7 @@ struct PlacedNode {
       field("memory_room_bytes", "Likewise.")};
 };
 BOOST_DESCRIBE_STRUCT(PlacedNode, (),
-                      (id, zone, standby, live, draining, drained, replicas, leaders, disk_bytes,
+                      (id, zone, standby, live, votes, draining, drained, replicas, leaders, disk_bytes,
                        memory_bytes, replicas_max, disk_room_bytes, memory_room_bytes))
 struct PlacedReplica {
   std::uint64_t node;
@@ -41,10 +43,13 @@ struct PlacedGroup {
   std::uint64_t group;
   std::optional<std::uint64_t> leader, preferred_leader;
   std::optional<std::string> blocked;
+  bool pinned;
   std::vector<PlacedReplica> replicas{};
-  static constexpr std::array kFields{field("blocked", "Why it cannot get a replica that it needs.")};
+  static constexpr std::array kFields{
+      field("blocked", "Why it cannot get a replica that it needs, or why its move makes no progress."),
+      field("pinned", "It was moved by hand, so none of its replicas is moved for balance.")};
 };
-BOOST_DESCRIBE_STRUCT(PlacedGroup, (), (group, leader, preferred_leader, blocked, replicas))
+BOOST_DESCRIBE_STRUCT(PlacedGroup, (), (group, leader, preferred_leader, blocked, pinned, replicas))
 struct Placement {
   std::uint64_t replicas, revision;
   bool settled;
@@ -60,13 +65,17 @@ BOOST_DESCRIBE_STRUCT(Placement, (), (replicas, revision, settled, nodes, groups
 
 PlacedNode describe_node(const placement::View& view, const placement::NodeEntry& node) {
   const NodeReport* report = view.report(node.id);
-  PlacedNode out{node.id.value, node.zone, node.standby, report != nullptr, node.draining, node.draining};
-  for (const placement::GroupEntry& group : view.map.groups) {
-    const placement::Replica* replica = group.on(node.id);
-    if (replica == nullptr) continue;
-    if (replica->may_be_member()) ++out.replicas;
-    if (replica->may_be_member() || out.live) out.drained = false;  // a dead node cannot delete its files
-  }
+  PlacedNode out{.id = node.id.value,
+                 .zone = node.zone,
+                 .standby = node.standby,
+                 .live = report != nullptr,
+                 .votes = view.votes(node.id),
+                 .draining = node.draining,
+                 .drained = placement::is_drained(view, node)};
+  for (const placement::GroupEntry& group : view.map.groups)
+    if (const placement::Replica* replica = group.on(node.id); replica != nullptr && replica->may_be_member())
+      ++out.replicas;
+
   if (report == nullptr) return out;
   for (const ReplicaReport& replica : report->replicas) {
     if (view.leader(replica.group) == node.id) ++out.leaders;
@@ -82,14 +91,24 @@ PlacedNode describe_node(const placement::View& view, const placement::NodeEntry
 PlacedGroup describe_group(const placement::View& view, std::size_t number, const std::string& blocked) {
   const auto unless_0 = [](NodeId id) { return only_if(id.value != 0, id.value); };
   const placement::GroupEntry& group = view.map.groups[number];
-  PlacedGroup out{number, unless_0(view.leader(number)), unless_0(group.preferred_leader),
-                  only_if(!blocked.empty(), blocked)};
+  PlacedGroup out{.group = number,
+                  .leader = unless_0(view.leader(number)),
+                  .preferred_leader = unless_0(group.preferred_leader),
+                  .blocked = only_if(!blocked.empty(), blocked),
+                  .pinned = view.map.is_pinned(number)};
+
   for (const placement::Replica& replica : group.replicas) {
-    const NodeReport* node = view.report(replica.node);
-    const ReplicaReport now =
-        node != nullptr && node->of(number) != nullptr ? *node->of(number) : ReplicaReport();
-    out.replicas.push_back({replica.node.value, replica.voter, replica.state, now.serving, now.ready,
-                            now.disk_bytes, only_if(!now.problem.empty(), now.problem)});
+    const ReplicaReport* reported = view.replica(number, replica.node);
+    ReplicaReport now = reported != nullptr ? *reported : ReplicaReport();
+    if (now.problem.empty() && replica.state == ReplicaState::joining)
+      now.problem = placement::stall_of_move(view, number, replica.node);
+    out.replicas.push_back({.node = replica.node.value,
+                            .voter = replica.voter,
+                            .state = replica.state,
+                            .serving = now.serving,
+                            .ready = now.ready,
+                            .disk_bytes = now.disk_bytes,
+                            .problem = only_if(!now.problem.empty(), now.problem)});
   }
   std::ranges::sort(out.replicas, {}, &PlacedReplica::node);
   return out;
@@ -145,6 +164,48 @@ Task<Reply<Placement>> set_draining(Request& request) {
   co_return describe_placement(*(*agent)->view());
 }
 
+RequestResult<std::size_t> placed_group(const Request& request) {
+  const std::size_t last = group_count(*request.context) - 1;
+  const std::size_t group = to_number<std::size_t>(request.param("number")).value_or(0);
+  if (group >= 1 && group <= last) return group;
+  return bad_request(fmt::format("the group must be from 1 to {}; every node has group 0", last));
+}
+
+struct ReplicaMove {
+  std::uint64_t from = 0, to = 0;
+  static constexpr ErrorCode kCode = ErrorCode::bad_request;
+  static constexpr std::array kFields{
+      field("from", "The node that has the replica. It may be dead.")
+          .required()
+          .range(1)
+          .expected("a node id"),
+      field("to", "The node that is to get it.").required().range(1).expected("a node id")};
+};
+BOOST_DESCRIBE_STRUCT(ReplicaMove, (), (from, to))
+
+Task<Reply<Placement>> move_replica(Request& request, Body<ReplicaMove> in) {
+  const auto agent = agent_for(request);
+  if (!agent) co_return agent.error();
+  const auto group = placed_group(request);
+  if (!group) co_return group.error();
+
+  const auto begun = co_await (*agent)->move_replica(*group, NodeId{in.from}, NodeId{in.to});
+  if (!begun) co_return begun.error();
+  co_return describe_placement(*(*agent)->view());
+}
+
+Task<Reply<Placement>> unpin_group(Request& request) {
+  const auto agent = agent_for(request);
+  if (!agent) co_return agent.error();
+  if (auto error = check_unread_body(request)) co_return *error;
+  const auto group = placed_group(request);
+  if (!group) co_return group.error();
+
+  const auto done = co_await (*agent)->unpin(*group);
+  if (!done) co_return done.error();
+  co_return describe_placement(*(*agent)->view());
+}
+
 }  // namespace
 
 std::vector<Route> routes() {
@@ -157,12 +218,23 @@ std::vector<Route> routes() {
                     "Returns this node's view. Needs no leader.")
           .responds(409, "Placement is off."),
       route<set_draining>(put, kDrain, kAdministerNode, kNoResource, bounded)
-          .describe("drainNode", "Move all replicas off a node",
+          .describe("drainNode", "Move all replicas and the vote off a node",
                     "The node may be dead. Returns at once; remove the node when it is `drained`.")
           .responds(409, "Placement is off, the node is unknown, or its replicas would not fit elsewhere."),
       route<set_draining>(del, kDrain, kAdministerNode, kNoResource, bounded)
           .describe("cancelDrain", "Let a node hold replicas again", "Moves that have begun are completed.")
           .responds(409, "Placement is off, or the node is unknown."),
+      route<move_replica>(post, "/api/v1/system/raft/placement/groups/:number/move", kAdministerNode,
+                          kNoResource, bounded)
+          .describe("moveReplica", "Move a replica of a Raft group to another node",
+                    "Returns at once, and pins the group, so that the balancer does not undo the move.")
+          .example(R"({"from":1,"to":4})", {})
+          .responds(409, "Placement is off, or the move is not possible now; the error says why."),
+      route<unpin_group>(del, "/api/v1/system/raft/placement/groups/:number/pin", kAdministerNode,
+                         kNoResource, bounded)
+          .describe("unpinGroup", "Let the balancer move a Raft group again",
+                    "Its replicas may then move back.")
+          .responds(409, "Placement is off."),
   };
 }
 

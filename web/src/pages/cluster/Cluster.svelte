@@ -58,7 +58,7 @@
           title="Nodes"
           note="{placement
             ? 'Roles and logs are those of group 0. '
-            : ''}The mark on a disk is where pushes are rejected."
+            : ''}The lag is that of a node's worst Raft group. The mark on a disk is where pushes are rejected."
           flush
         >
           <NodeTable nodes={members} />

@@ -13,6 +13,7 @@
     { title: 'Address' },
     { title: 'Role' },
     { title: 'Entries behind', numeric: true },
+    { title: 'Lag', numeric: true },
     { title: 'Last heard', numeric: true },
     { title: 'Disk' },
     { title: 'Log', numeric: true },
@@ -43,6 +44,9 @@
     <td title={up?.hostname}>{node.httpAddr}</td>
     <td><Badge text={node.state} tone={TONES[node.state] ?? 'bad'} /></td>
     <td class="numeric">{count(node.lagEntries)}</td>
+    <td class="numeric" title={node.noCopyOf && `Raft groups ${node.noCopyOf.join(', ')}`}>
+      {#if node.noCopyOf}<Badge text="no copy" tone="bad" />{:else}{duration(node.lagSeconds)}{/if}
+    </td>
     <td class="numeric">{heardAgo(node)}</td>
     <td>
       {#if up?.disk}

@@ -22,10 +22,12 @@
   const placement = poll(getPlacement, FAST_MS);
 
   function badgeOf(
-    { node, state, ready, voter }: Replica,
+    { node, state, ready, voter, problem }: Replica,
     leader: number | null,
   ): { text: string; tone: Tone } {
-    if (state !== 'active') return { text: state, tone: state === 'orphaned' ? 'bad' : 'warn' };
+    if (state === 'orphaned') return { text: 'set aside', tone: 'bad' };
+    if (state === 'joining' && problem) return { text: 'stalled', tone: 'bad' };
+    if (state !== 'active') return { text: state, tone: 'warn' };
     if (!ready) return { text: 'not ready', tone: 'bad' };
     if (node === leader) return { text: 'leader', tone: 'accent' };
     return voter ? { text: 'voter', tone: 'good' } : { text: 'standby', tone: 'neutral' };
@@ -58,8 +60,8 @@
             <Action {label} title="{label} node {node.id}?" run={() => toggleDrain(node)}>
               <p>
                 {#if node.draining}Moves that have begun are completed. Replicas may then move back.
-                {:else}Its replicas move to other nodes. Once it is drained, it can be removed from the
-                  cluster.{/if}
+                {:else}Its replicas and its vote move to other nodes. Once it is drained, it can be removed
+                  from the cluster.{/if}
               </p>
             </Action>
           </td>
@@ -73,7 +75,11 @@
         key={({ group }) => `${group}/${nodes.map(({ id }) => id)}`}
       >
         {#snippet cells(group)}
-          <td><strong>Group {group.group}</strong></td>
+          <td title={group.blocked}>
+            <strong>Group {group.group}</strong>
+            {#if !group.leader}<Badge text="no leader" tone="bad" />{/if}
+            {#if group.pinned}<Badge text="pinned" />{/if}
+          </td>
           {#each nodes as { id } (id)}
             {const replica = $derived(group.replicas.find(({ node }) => node === id))}
             <td title={replica?.problem}>
