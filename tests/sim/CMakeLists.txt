@@ -8,6 +8,7 @@ target_link_libraries(sim_scheduler PUBLIC test_support queen_base)
 add_library(sim_cluster OBJECT
   cluster/disk_damage.cc
   cluster/faults.cc
+  cluster/histories.cc
   cluster/history.cc
   cluster/machine.cc
   cluster/observer.cc
@@ -55,6 +56,9 @@ target_compile_options(sim_mixed PRIVATE -Wno-missing-field-initializers)
 
 add_library(sim_placement OBJECT placement/history.cc placement/host.cc placement/plan.cc placement/resizer.cc placement/stage.cc)
 target_link_libraries(sim_placement PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)
+
+add_library(sim_recovery OBJECT recovery/history.cc recovery/ledger.cc recovery/operator.cc recovery/script.cc recovery/site.cc)
+target_link_libraries(sim_recovery PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)
 
 add_executable(sim
   history.cc
@@ -104,7 +108,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE cell_oracle crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_scheduler queen_cli queen_kafka CLI11::CLI11)
+target_link_libraries(sim PRIVATE cell_oracle crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_recovery sim_scheduler queen_cli queen_kafka CLI11::CLI11)
 if(QUEEN_COVERAGE)
   set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS QUEEN_COVERAGE)
 endif()
@@ -113,11 +117,12 @@ add_test(NAME sim COMMAND sim)
 add_test(NAME sim_cluster COMMAND sim --cluster)
 add_test(NAME sim_tails COMMAND sim --only tails --seeds 1..1000)
 add_test(NAME sim_placement COMMAND sim --only placement --seeds 1..1000)
+add_test(NAME sim_recovery COMMAND sim --only recovery --seeds 1..3000)
 add_test(NAME sim_kafka COMMAND sim --only kafka --seeds 1..2000)
 add_test(NAME sim_lifecycle COMMAND sim --only lifecycle --seeds 1..2000)
 add_test(NAME sim_mixed COMMAND sim --only mixed --seeds 1..2000)
 add_test(NAME sim_mixed_cluster COMMAND sim --only mixed --cluster --seeds 1..500)
-set_tests_properties(sim sim_cluster sim_tails sim_placement sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
+set_tests_properties(sim sim_cluster sim_tails sim_placement sim_recovery sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
 foreach(seed 101814 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})

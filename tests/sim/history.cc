@@ -9,6 +9,7 @@
 #include "sim/cluster/history.h"
 #include "sim/offline_verify.h"
 #include "sim/placement/history.h"
+#include "sim/recovery/history.h"
 #include "sim/runtime/backup.h"
 #include "sim/runtime/sink_settings.h"
 #include "sim/workloads/sink_monitor.h"
@@ -391,6 +392,7 @@ Verdict History::run(std::size_t trace_lines) {
 }  // namespace
 
 Verdict run_history(const HistoryPlan& plan, Trace::Keep keep, std::size_t trace_lines) {
+  if (plan.recovery) return run_recovery_history(plan, keep, trace_lines);
   if (plan.placement) return run_placement_history(plan, keep, trace_lines);
   if (plan.cluster) return run_cluster_history(plan, keep, trace_lines);
   History history(plan, keep);

@@ -68,6 +68,7 @@ void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t 
               plan.active_us / 1000, plan.cluster ? plan.cluster->faults.size() : plan.faults.size());
   for (const auto& fault : plan.faults) std::printf("  fault: %s\n", to_string(fault).c_str());
   if (plan.cluster) std::printf("%s", to_string(*plan.cluster).c_str());
+  if (plan.recovery) std::printf("%s", to_string(*plan.recovery).c_str());
   if (plan.mixed) std::printf("%s", to_string(*plan.mixed).c_str());
   if (const std::string bounds = describe_bounds(plan.node); !bounds.empty())
     std::printf("  bounds: %s\n", bounds.c_str());
@@ -108,7 +109,8 @@ void explain(const Failure& failure, const Arguments& arguments) {
   apply_reductions(plan, reductions);
   print_verdict(plan, run_in_subprocess(plan, Trace::Keep::events, 100'000), kTraceLines);
   std::printf("again: scripts/test sim%s --replay %lu%s%s%s%s\n",
-              plan.placement                  ? " --only placement"
+              plan.recovery                   ? " --only recovery"
+              : plan.placement                ? " --only placement"
               : plan.mixed                    ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
               : plan.state.kafka              ? " --only kafka"
               : plan.lake.lifecycle           ? " --only lifecycle"
@@ -145,9 +147,10 @@ bool print_coverage(const RunReport& report, Only only) {
   for (std::size_t event = 0; event < kClusterEventNames.size(); ++event) {
     const std::uint64_t count = report.cluster_counts.of[event];
     const auto kind = static_cast<ClusterEvent>(event);
-    const Only family = kind >= ClusterEvent::replica_deleted ? Only::placement
-                        : kind >= ClusterEvent::tail_repair   ? Only::tails
-                                                              : Only::cluster;
+    const Only family = kind >= ClusterEvent::recovery          ? Only::recovery
+                        : kind >= ClusterEvent::replica_deleted ? Only::placement
+                        : kind >= ClusterEvent::tail_repair     ? Only::tails
+                                                                : Only::cluster;
     const bool wanted = kind != ClusterEvent::damage_excused && family == only;
     if (!wanted && count == 0) continue;
     const std::uint64_t enough =
@@ -247,7 +250,7 @@ int run(const Arguments& arguments) {
   const bool covered = options.only >= Only::mixed ? print_mixed_coverage(report, options.only)
                        : options.only == Only::lifecycle
                            ? print_lifecycle_coverage(report)
-                           : options.only < Only::cluster || options.only > Only::placement ||
+                           : options.only < Only::cluster || options.only > Only::recovery ||
                                  print_coverage(report, options.only);
   for (const auto& failure : report.failures)
     std::printf("seed %lu: %s: %s\n", failure.seed, failure.rule.c_str(), failure.what.c_str());
@@ -276,6 +279,7 @@ int detect_mutations(const Arguments& arguments) {
     if (mutation.starts_with("cluster_")) options.only = Only::cluster;
     if (mutation.starts_with("tails_")) options.only = Only::tails;
     if (mutation.starts_with("placement_")) options.only = Only::placement;
+    if (mutation.starts_with("recovery_")) options.only = Only::recovery;
     if (mutation.starts_with("kafka_")) options.only = Only::kafka;
     if (mutation.starts_with("lifecycle_")) options.only = Only::lifecycle;
     if (mutation.starts_with("mixed_")) options.only = Only::mixed;
@@ -320,12 +324,13 @@ int main(int argc, char** argv) {
   app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
   const std::map<std::string, Only> kinds{
-      {"all", Only::all},         {"small", Only::small}, {"sink", Only::sink},
-      {"cluster", Only::cluster}, {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
-      {"mixed", Only::mixed},     {"tails", Only::tails}, {"placement", Only::placement}};
+      {"all", Only::all},          {"small", Only::small}, {"sink", Only::sink},
+      {"cluster", Only::cluster},  {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
+      {"mixed", Only::mixed},      {"tails", Only::tails}, {"placement", Only::placement},
+      {"recovery", Only::recovery}};
   app.add_option("--only", arguments.only,
                  "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, "
-                 "mixed, cluster, tails, placement")
+                 "mixed, cluster, tails, placement, recovery")
       ->transform(CLI::CheckedTransformer(kinds));
   app.add_flag("--cluster", arguments.cluster,
                "Run histories of three and five nodes: mixed ones with --only mixed, else as --only cluster");
@@ -333,7 +338,7 @@ int main(int argc, char** argv) {
   app.add_flag("--mutations", arguments.mutations, "Print the first seed that detects each mutation");
   app.add_option("--mutation", arguments.mutation, "Run with this mutation enabled");
   CLI11_PARSE(app, argc, argv);
-  if (arguments.cluster && arguments.only != Only::tails && arguments.only != Only::placement)
+  if (arguments.cluster && (arguments.only < Only::tails || arguments.only > Only::recovery))
     arguments.only = arguments.only == Only::mixed ? Only::mixed_cluster : Only::cluster;
   if (!kHasMutations && (arguments.mutations || !arguments.mutation.empty())) {
     std::fprintf(stderr, "sim: this build has no mutations; use scripts/test sim --mutations\n");

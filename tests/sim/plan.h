@@ -10,6 +10,7 @@
 #include "sim/cluster/plan.h"
 #include "sim/mixed/plan.h"
 #include "sim/placement/plan.h"
+#include "sim/recovery/script.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/damage.h"
 #include "sim/runtime/network.h"
@@ -68,6 +69,7 @@ struct HistoryPlan {
   std::optional<DamagePlan> damage;        // applied after all other checks
   std::optional<ClusterPlan> cluster;      // if set, its faults replace `faults`
   std::optional<PlacementPlan> placement;  // needs `cluster`
+  std::optional<RecoveryScript> recovery;  // needs `placement`, which may have no groups
 };
 
 enum class Size : std::uint8_t {
@@ -88,8 +90,12 @@ HistoryPlan make_tails_plan(std::uint64_t seed);
 // A cluster with placement that grows from three nodes to six, and shrinks to four. Seeds 2, 6, 10 and so on
 // are mixed.
 HistoryPlan make_placement_plan(std::uint64_t seed);
+// A cluster whose operator recovers it at the wrong times. It has placement if the seed is a multiple of 4.
+HistoryPlan make_recovery_plan(std::uint64_t seed);
 // Sometimes adds that to the plan of a cluster, unless it has other faults in which nodes lose data.
 void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan);
+// Likewise, a recovery from the newest copy. It gives up no acknowledged write, so all checks still apply.
+void draw_lossless_recovery(std::uint64_t seed, HistoryPlan& plan);
 
 // Parts of both kinds of plan.
 broker::Settings broker_settings(Rng& rng);

@@ -193,6 +193,7 @@ HistoryPlan plan_of(std::uint64_t seed, Only only) {
   if (only == Only::mixed_cluster) return make_mixed_plan(seed, Nodes::cluster);
   if (only == Only::tails) return make_tails_plan(seed);
   if (only == Only::placement) return make_placement_plan(seed);
+  if (only == Only::recovery) return make_recovery_plan(seed);
   if (only == Only::kafka) return make_kafka_plan(seed);
   return only == Only::cluster ? make_cluster_plan(seed) : make_plan(seed, size_of(seed));
 }

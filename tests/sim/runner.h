@@ -21,6 +21,7 @@ enum class Only : std::uint8_t {
   cluster,    // not among `all`: here a seed means another history, of three or five nodes
   tails,      // likewise, with damage at the end of every log
   placement,  // likewise, with replicas that move
+  recovery,   // likewise, with an operator who recovers groups
   kafka,      // likewise, with Kafka producers
   lifecycle,  // likewise, with lake maintenance
   mixed,      // likewise, with all features on the same queues

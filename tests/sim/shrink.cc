@@ -149,7 +149,9 @@ bool erase_at(std::vector<T>& items, std::uint64_t number) {
 
 bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (const auto fault = number_after(name, "fault=")) {
-    return plan.cluster ? erase_at(plan.cluster->faults, *fault) : erase_at(plan.faults, *fault);
+    return plan.recovery  ? erase_at(plan.recovery->steps, *fault)
+           : plan.cluster ? erase_at(plan.cluster->faults, *fault)
+                          : erase_at(plan.faults, *fault);
   }
   if (const auto script = number_after(name, "script="))
     return plan.mixed && erase_at(plan.mixed->scripts, *script);
@@ -192,7 +194,9 @@ std::string apply_reductions(HistoryPlan& plan, const std::vector<std::string>& 
 
 std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
   std::vector<std::string> names;
-  const std::size_t faults = plan.cluster ? plan.cluster->faults.size() : plan.faults.size();
+  const std::size_t faults = plan.recovery  ? plan.recovery->steps.size()
+                             : plan.cluster ? plan.cluster->faults.size()
+                                            : plan.faults.size();
   for (std::size_t i = 0; i < faults; ++i) names.push_back("fault=" + std::to_string(i));
   if (plan.mixed) {
     for (std::size_t i = 0; i < plan.mixed->scripts.size(); ++i)

@@ -32,6 +32,7 @@ struct TestConnection final : Transport {
 
 // Takes every call to the first service that was made with it.
 struct LoopbackRelay final : placement::Relay {
+  bool is_ready(std::size_t) const override { return true; }
   bool is_remote(std::size_t) const override { return false; }
   Task<RequestResult<Response>> call(Call given) override {
     auto body = co_await completion<std::optional<Bytes>>([&](auto done) {

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <utility>
 
 #include "support/ram_inode.h"
 
@@ -30,8 +31,24 @@ struct RamDisk::State {
     Error error;
   };
 
+  // The rename of a directory into another. File systems make it atomic, because a directory has exactly one
+  // parent. It therefore becomes durable as a whole, when either parent is synced.
+  struct Move {
+    std::shared_ptr<Directory> origin, target;
+    std::string from, to;
+    Directory::Entry entry;
+
+    void make_durable() const {
+      for (Directory::Change& change : origin->since_sync)
+        std::erase_if(change, [this](const auto& item) { return item.first == from; });
+      origin->durable.erase(from);
+      target->durable.insert_or_assign(to, entry);
+    }
+  };
+
   mutable std::mutex mutex;  // guards everything below
   std::shared_ptr<Directory> root = std::make_shared<Directory>();
+  std::vector<Move> moves;  // that are not durable yet
   std::multimap<RamOp, Failure> failures;
   std::optional<Failure> half_written;
   std::optional<std::uint64_t> changes_left;
@@ -94,6 +111,16 @@ struct RamDisk::State {
     return found == directory->now.end() ? nullptr : &found->second;
   }
 
+  void make_moves_durable(const std::function<bool(const Move&)>& chosen) {
+    for (Move& move : std::exchange(moves, {})) {
+      if (chosen(move)) {
+        move.make_durable();
+      } else {
+        moves.push_back(std::move(move));
+      }
+    }
+  }
+
   template <class Visit>
   static void each_file(const Directory& directory, const std::string& path, const Visit& visit) {
     for (const auto& [name, entry] : directory.now) {
@@ -131,6 +158,7 @@ struct RamDisk::State {
   template <class Names, class Settle>
   void crash(const Names& names, const Settle& settle) {
     const std::lock_guard guard(mutex);
+    moves.clear();
     back_to_durable(*root, names, settle);
     end_process();
   }
@@ -302,10 +330,20 @@ Status RamDisk::rename(const std::string& from, const std::string& to) {
   const auto target = state_->parent(target_parts);
   if (source == nullptr || !target) return no_such(from);
   const auto entry = *source;
+  if (const auto* old = state_->find(to); old != nullptr && old->directory && !old->directory->now.empty())
+    return Error{Errc::unavailable, to + ": directory not empty", ENOTEMPTY};
   const auto source_parts = split(from);
   const auto origin = state_->parent(source_parts);
   if (origin == target) {
     target->change({{source_parts.back(), {}}, {target_parts.back(), entry}});
+  } else if (entry.directory) {
+    origin->now.erase(source_parts.back());
+    target->now.insert_or_assign(target_parts.back(), entry);
+    state_->moves.push_back({.origin = origin,
+                             .target = target,
+                             .from = source_parts.back(),
+                             .to = target_parts.back(),
+                             .entry = entry});
   } else {
     origin->change({{source_parts.back(), {}}});
     target->change({{target_parts.back(), entry}});
@@ -358,6 +396,8 @@ Status RamDisk::sync_dir(const std::string& path) {
   const auto parts = split(path);
   const auto directory = state_->walk(parts, parts.size());
   if (!directory) return no_such(path);
+  state_->make_moves_durable(
+      [&](const State::Move& move) { return move.origin == directory || move.target == directory; });
   directory->sync();
   return {};
 }
@@ -393,6 +433,10 @@ void RamDisk::crash_torn(Random& random) {
 
 void RamDisk::crash_any(Random& random) {
   const auto coin = [&random] { return random.next() % 2 == 0; };
+  {
+    const std::lock_guard guard(state_->mutex);
+    state_->make_moves_durable([&](const State::Move&) { return coin(); });
+  }
   const auto names = [&](Directory& directory) {
     for (const auto& change : directory.since_sync)
       if (coin()) Directory::run(change, directory.durable);
@@ -431,7 +475,14 @@ void RamDisk::lose_file(const std::string& path) {
 std::unique_ptr<RamDisk> RamDisk::copy() const {
   const std::lock_guard guard(state_->mutex);
   auto other = std::make_unique<RamDisk>();
-  other->state_->root = Copy{}.of(state_->root);
+  Copy copy;
+  other->state_->root = copy.of(state_->root);
+  for (const State::Move& move : state_->moves)
+    other->state_->moves.push_back({.origin = copy.of(move.origin),
+                                    .target = copy.of(move.target),
+                                    .from = move.from,
+                                    .to = move.to,
+                                    .entry = copy.of(move.entry)});
   return other;
 }
 

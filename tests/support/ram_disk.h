@@ -53,8 +53,9 @@ class RamDisk final : public Disk {
   void crash();
   // Like crash(), but randomly keeps or loses each unsynced 512-byte sector and each change of file length.
   void crash_torn(Random& random);
-  // Like crash_torn(), but also randomly keeps each unsynced directory change (a rename within a directory is
-  // atomic). A file may lose all unsynced data after a random byte instead of losing sectors.
+  // Like crash_torn(), but also randomly keeps each unsynced directory change (a rename is atomic, unless it
+  // moves a file to another directory). A file may lose all unsynced data after a random byte instead of
+  // losing sectors.
   void crash_any(Random& random);
   // Simulates kill -9: open files become invalid and locks are released. Unsynced data remains readable until
   // the next crash().

@@ -41,6 +41,19 @@ enum class ClusterEvent : std::uint8_t {
   drain_cancelled,
   node_emptied,
   standby,
+  // Only those of `--only recovery` reach these.
+  recovery,
+  history_chosen,
+  aside_copy_chosen,
+  takeover,
+  recovery_crash,
+  plan_outdated,
+  copy_set_aside,
+  copy_discarded,
+  founder_gave_way,
+  advised_wipe,
+  join,
+  removal,
 };
 // In the order of ClusterEvent.
 inline constexpr std::array kClusterEventNames = {"histories of five nodes",
@@ -74,7 +87,19 @@ inline constexpr std::array kClusterEventNames = {"histories of five nodes",
                                                   "drains of a node that was receiving",
                                                   "drains cancelled",
                                                   "nodes emptied",
-                                                  "histories with a standby"};
+                                                  "histories with a standby",
+                                                  "groups recovered without --keep",
+                                                  "groups recovered with --keep",
+                                                  "recoveries from a copy that was set aside",
+                                                  "recoveries that promoted a standby",
+                                                  "crashes during a recovery",
+                                                  "confirmations refused as outdated",
+                                                  "copies set aside",
+                                                  "copies discarded on advice",
+                                                  "lone founders that gave way",
+                                                  "nodes wiped on advice",
+                                                  "nodes admitted by --join",
+                                                  "nodes removed"};
 
 struct ClusterCounts {
   std::array<std::uint64_t, kClusterEventNames.size()> of{};

@@ -18,6 +18,7 @@ Machine::Machine(World& world, NodeId id, NodePlan plan, std::int64_t drift_ppm)
   if (plan_.weights != 0) plan_.weights += id.value;
   settings().self = id;
   settings().on_snapshot_staged = [this] { process_.exits = installs_snapshot_ = true; };
+  settings().on_history_changed = [this] { process_.exits = true; };
 }
 
 void Machine::supervise() {
@@ -40,12 +41,36 @@ void Machine::supervise() {
   if (guest != nullptr) guest->supervise();
 }
 
-void Machine::boot() {
+Result<std::unique_ptr<SimHistories>> Machine::open_histories() {
+  return SimHistories::open({.scheduler = world_.scheduler,
+                             .peers = world_.peers,
+                             .clock = clock_,
+                             .disk = disk_,
+                             .settings = settings(),
+                             .log = *this,
+                             .muted = [this] { return disk_.power_is_off(); }});
+}
+
+Status Machine::start_process() {
+  auto histories = open_histories();
+  if (!histories && histories.error().code == Errc::invalid && damage_ && !disk_.power_is_off()) {
+    world_.trace.note("operator", "follows the advice: {}", histories.error().what);
+    disk_.lose_file(fmt::format("{}/histories/g0.json", kDataDirectory));
+    histories = open_histories();
+  }
+  if (!histories) return std::move(histories).error();
+  histories_ = std::move(*histories);
+  settings().histories = &histories_->store();
+
   transport_ =
       std::make_unique<SimTransport>(world_.peers, id_, [this] { return crash_ && disk_.power_is_off(); });
   settings().transport = transport_.get();
+  return node_.boot(plan_);
+}
+
+void Machine::boot() {
   world_.trace.note("sim", "node {} starts", id_.value);
-  const Status booted = node_.boot(plan_);
+  const Status booted = start_process();
   if (!booted) {
     world_.trace.note("sim", "boot failed: {}", booted.error().what);
     // The node cannot tell a lost state file from a single node's directory, so it does not call that damage.
@@ -62,6 +87,7 @@ void Machine::boot() {
   installs_snapshot_ = false;
   if (damage_) world_.observer.on_data_lost(id_);
   world_.observer.watch(id_, node_);
+  histories_->service().start();
   if (guest != nullptr) guest->start();
 }
 
@@ -108,6 +134,7 @@ void Machine::kill(PowerLoss loss, std::int64_t down_us) {
   if (process_.receives_snapshot || installs_snapshot_) world_.counts.add(ClusterEvent::snapshot_crash);
   repair_.reset();
   disk_.power_off_after(0);
+  if (histories_) histories_->stop();
   if (guest != nullptr) guest->end();
   node_.kill(loss);
   if (const auto then = std::exchange(crash_, std::nullopt)->then) then();
@@ -116,6 +143,7 @@ void Machine::kill(PowerLoss loss, std::int64_t down_us) {
 
 void Machine::finish_stop() {
   world_.trace.note("sim", "node {} exits", id_.value);
+  histories_->stop();
   if (guest != nullptr) guest->end();
   node_.finish_stop();
   on_exit(stop_down_us_.value_or(world_.scheduler.rng().between(kMsUs, kRestartUsMax)));
@@ -127,6 +155,8 @@ void Machine::on_exit(std::int64_t down_us) {
     world_.trace.violate("callbacks run once", "node {} has stopped without running {}", id_.value,
                          node_.open_calls());
   transport_.reset();
+  histories_.reset();
+  settings().histories = nullptr;
   process_ = {};
   stop_down_us_.reset();
   disk_faulty_ = full_until_us_ || disk_.failures_left() > 0;
@@ -155,11 +185,14 @@ void Machine::pause(std::int64_t us) {
   node_.process().freeze(us);
   node_.freeze_sink(0, us);
   transport_->freeze(us);
+  histories_->freeze(us);
   if (guest != nullptr) guest->pause(us);
 }
 
 void Machine::stall(std::string_view thread, std::int64_t us) {
-  if (node_.up()) node_.process().lane(thread).frozen_until = now_us() + us;
+  if (!node_.up()) return;
+  if (thread == SimHistories::kThread) return histories_->freeze(us);
+  node_.process().lane(thread).frozen_until = now_us() + us;
 }
 
 void Machine::fill_disk(std::uint64_t free_bytes, std::int64_t us) {
@@ -201,6 +234,11 @@ std::optional<broker::Health> Machine::health() {
   return node_.broker().admin().health();
 }
 
+replica::HistoryService* Machine::history_service() {
+  const bool running = *node_.alive() && !disk_.power_is_off() && !stop_down_us_ && !process_.exits;
+  return running ? &histories_->service() : nullptr;
+}
+
 void Machine::write(LogLevel level, std::string_view target, std::string_view event,
                     std::span<const LogField> fields) {
   if (disk_.power_is_off()) return;
@@ -228,6 +266,8 @@ void Machine::note_event(std::string_view event, std::span<const LogField> field
   if (!damage_ && (event == "log_unreadable" || event == "record_damaged" || event == "scrub_found_damage"))
     world_.trace.violate("logs can be read", "node {}: {}: {}", id_.value, event, reason());
   if (event != "node_stopped") return;
+  const bool awaits_choice = reason().starts_with("two_histories") || reason().starts_with("other_cluster");
+  if (awaits_choice && world_.peers.histories_may_differ) return;
   process_.exits = true;
   if (reason().find("contradicts") != std::string::npos)
     world_.trace.violate("committed entries stay", "node {}: {}", id_.value, reason());

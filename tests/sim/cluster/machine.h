@@ -7,6 +7,7 @@
 
 #include "broker/cluster/directory_repair.h"
 #include "broker/health.h"
+#include "sim/cluster/histories.h"
 #include "sim/cluster/observer.h"
 #include "sim/cluster/peer_network.h"
 
@@ -84,6 +85,11 @@ class Machine final : private LogSink {
   bool down() const { return !node_.up() && !crash_ && !repair_; }
   // Returns nullopt unless the node is running, and is not about to stop or crash.
   std::optional<broker::Health> health();
+  // Returns null unless the node is running, and is not about to stop.
+  replica::HistoryService* history_service();
+  // Starts only that part of the process, as a node does to find advice when it cannot boot. The node must be
+  // down, and stay so until the result is destroyed.
+  Result<std::unique_ptr<SimHistories>> open_histories();
 
  private:
   bool enabled(LogLevel level, std::string_view /*target*/) const override { return level >= LogLevel::info; }
@@ -91,6 +97,7 @@ class Machine final : private LogSink {
              std::span<const LogField> fields) override;
   void note_event(std::string_view event, std::span<const LogField> fields);
   void boot();
+  Status start_process();
   bool begin_repair();
   void end_repair();
   void on_refusal();
@@ -112,13 +119,14 @@ class Machine final : private LogSink {
   bool held_ = false, unplugged_ = false;
   bool disk_faulty_ = false;  // since the last boot, so the node may fail
   struct Process {
-    bool exits = false;  // it has failed, or has staged a snapshot
+    bool exits = false;  // it has failed, or its replica must be opened again
     bool receives_snapshot = false;
   } process_;
   bool installs_snapshot_ = false;  // at the next boot
 
   std::optional<Expendable> damage_;
 
+  std::unique_ptr<SimHistories> histories_;
   std::unique_ptr<SimTransport> transport_;
   struct Repair {
     broker::Settings settings;

@@ -12,6 +12,7 @@
 namespace queen::sim {
 
 void ClusterObserver::watch(NodeId id, SimNode& node) {
+  if (disabled_) return;
   watched_[id] = &node;
   check_acknowledged(id, node);
   check_applied(id, node);
@@ -55,7 +56,7 @@ void ClusterObserver::compare_stores() {
 }
 
 void ClusterObserver::on_send(NodeId from, NodeId to, peer::Channel channel, const Bytes& message) {
-  if (channel != peer::Channel::control && channel != peer::Channel::commands) return;
+  if (disabled_ || (channel != peer::Channel::control && channel != peer::Channel::commands)) return;
   const auto bytes = std::make_shared<const Bytes>(message);
   const auto decoded = replica::decode_peer_message(bytes);
   if (!decoded) return trace_.violate("nodes accept each other's messages", "{}", decoded.error().what);

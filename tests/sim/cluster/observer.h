@@ -16,10 +16,14 @@ class ClusterObserver {
   ClusterObserver(Trace& trace, ClusterAccess& access, ClusterCounts& counts)
       : trace_(trace), access_(access), counts_(counts) {}
 
+  // Its checks assume that the group has one history. Call this before any node boots if it may have several.
+  void disable() { disabled_ = true; }
   // Observes the process of `node`, which has just booted.
   void watch(NodeId id, SimNode& node);
   // The node's disk has been damaged, replaced or emptied, so it may lack entries that it acknowledged.
   void on_data_lost(NodeId id) { acknowledged_.erase(id); }
+  // The recovered node begins a term of its own choice, which a node that is now empty may have led.
+  void on_recovery() { leaders_.clear(); }
   void on_send(NodeId from, NodeId to, peer::Channel channel, const Bytes& message);
   // Compares the whole stores of the nodes, which must be running and have applied the same entries.
   void compare_stores();
@@ -39,6 +43,7 @@ class ClusterObserver {
   Trace& trace_;
   ClusterAccess& access_;
   ClusterCounts& counts_;
+  bool disabled_ = false;
   std::map<NodeId, SimNode*> watched_;
   std::map<std::uint64_t, NodeId> leaders_;                                 // by term
   std::map<std::uint64_t, std::uint64_t> digests_;                          // digest chains by index

@@ -14,6 +14,18 @@ using replica::MemberChangeResult;
 
 constexpr std::int64_t kOperatorPollUs = 20 * kMsUs;
 
+// Prints a plan and confirms it. Returns true once a recovered history has a leader.
+Task<bool> try_recovery(replica::HistoryService& service) {
+  const std::vector<replica::Keep> none;
+  const std::string unconfirmed;
+  const auto printed = co_await service.recover(none, unconfirmed);
+  if (!printed) co_return false;
+
+  const replica::GroupPlan& group = printed->plan.groups.front();
+  if (group.kept) std::ignore = co_await service.recover(none, printed->plan.digest);  // the next plan tells
+  co_return group.finding == replica::Finding::has_leader;
+}
+
 bool has_applied(Machine& machine, std::uint64_t index) {
   const auto health = machine.health();
   return health && health->applied >= index;
@@ -65,6 +77,7 @@ Task<void> Operator::run() {
     if (kind == Kind::replace) co_await replace(order.targets);
     if (kind == Kind::wipe) co_await wipe(*order.targets.front());
     if (kind == Kind::roll_back) co_await roll_back(*order.targets.front(), order.fault.us);
+    if (kind == Kind::recover) co_await recover();
   }
 }
 
@@ -141,6 +154,47 @@ Task<void> Operator::roll_back(Machine& machine, std::int64_t age_us) {
   const std::uint64_t index = world_.observer.applied();
   auto back = wait_for("a rolled-back node", [&machine, index] { return has_applied(machine, index); });
   co_await std::move(back);
+}
+
+// Starts each node alone, so that its log cannot change, and leaves all of them down.
+Task<Machine*> Operator::find_newest_log() {
+  for (const auto& machine : machines_) co_await take_down(*machine);
+
+  std::map<replica::LogPosition, Machine*> by_last_entry;
+  for (const auto& machine : machines_) {
+    machine->release();
+    auto reported = wait_for("a node to report its log", [&] {
+      if (!machine->health()) return false;
+      const replica::GroupReport report = machine->settings().histories->report(0);
+      if (!report.opening) by_last_entry[report.replica.copy.last] = machine.get();
+      return !report.opening;
+    });
+    co_await std::move(reported);
+    co_await take_down(*machine);
+  }
+  co_return by_last_entry.empty() ? machines_.front().get() : by_last_entry.rbegin()->second;
+}
+
+// The newest of all logs has every committed entry, so the clients must notice no loss.
+Task<void> Operator::recover() {
+  Machine* kept = co_await find_newest_log();
+  if (harness_.trace.failed()) co_return;
+  for (const auto& machine : machines_)
+    if (machine.get() != kept) machine->replace_disk(disk::RamDisk());
+  world_.observer.on_recovery();
+  kept->release();
+
+  // An attempt is destroyed with its process.
+  const auto recovered = std::make_shared<bool>();
+  auto led = wait_for("the recovery", [&] {
+    if (!*recovered && recovered.use_count() == 1 && kept->history_service() != nullptr)
+      start(try_recovery(*kept->history_service()), [recovered](bool leads) { *recovered = leads; });
+    return *recovered;
+  });
+  co_await std::move(led);
+
+  world_.counts.add(ClusterEvent::recovery);
+  for (const auto& machine : machines_) machine->release();
 }
 
 // Commits a new entry, and waits until the other nodes have applied it. Returns false if they ask for the

@@ -38,6 +38,8 @@ class Operator {
   Task<void> replace(std::vector<Machine*> targets);
   Task<void> wipe(Machine& machine);
   Task<void> roll_back(Machine& machine, std::int64_t age_us);
+  Task<void> recover();
+  Task<Machine*> find_newest_log();
   Task<void> take_down(Machine& machine);
   Task<void> change_members(replica::MemberChange change);
   Task<bool> commit_without(const Machine& stopped);

@@ -68,7 +68,12 @@ void SimTransport::receive_at(std::int64_t at_us, NodeId from, peer::Channel cha
       if (SimTransport* sender = listener(from)) sender->fail(self_, channel, kCutNoticeUsMax);
       return;
     }
-    if (const Status received = handlers_.on_message(from, channel, std::move(message)); !received)
+    const Status received = handlers_.on_message(from, channel, std::move(message));
+    if (received) return;
+
+    // A node closes the connection on which it has refused a message.
+    if (SimTransport* sender = listener(from)) sender->fail(self_, channel, kResetNoticeUsMax);
+    if (!network_.histories_may_differ || !received.error().what.starts_with("other_cluster"))
       network_.trace_.violate("nodes accept each other's messages", "{} to {}: {}", from.value, self_.value,
                               received.error().what);
   });

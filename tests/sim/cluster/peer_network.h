@@ -20,7 +20,8 @@ struct PeerFaults {
 };
 
 inline constexpr std::size_t kNodesMax = 7;  // their ids start at 1
-inline constexpr std::size_t kPortsMax = 6;  // of a node: one for each Raft group, and the relay's
+// A port stands for a peer::Lane. A node has one for each Raft group, then the relay's, and last its own.
+inline constexpr std::size_t kPortsMax = 7, kNodePort = kPortsMax - 1;
 
 class PeerNetwork;
 
@@ -66,6 +67,8 @@ class PeerNetwork {
       : scheduler_(scheduler), clock_(clock), trace_(trace), rng_(scheduler.rng().next(), "peers") {}
 
   PeerFaults faults;
+  // If set, nodes may refuse each other's messages for that reason, and stop until an operator chooses.
+  bool histories_may_differ = false;
   // By port: observes every message that a node sends, even if it is then lost. May be empty.
   std::array<std::function<void(NodeId from, NodeId to, peer::Channel, const Bytes&)>, kPortsMax> on_send;
 
@@ -73,6 +76,7 @@ class PeerNetwork {
   void cut(NodeId from, NodeId to, std::int64_t us);
   // For `us`, messages in one direction of one channel wait, as TCP makes them during a short outage.
   void hold(NodeId from, NodeId to, peer::Channel channel, std::int64_t us);
+  bool is_cut(NodeId from, NodeId to) { return scheduler_.now_us() < link(from, to).cut_until_us; }
   // Ends all faults. Messages that are already late stay so.
   void heal();
 
@@ -83,7 +87,6 @@ class PeerNetwork {
     std::array<std::int64_t, peer::kChannels> held_until_us{};
   };
   Link& link(NodeId from, NodeId to) { return links_.at(from.value - 1).at(to.value - 1); }
-  bool is_cut(NodeId from, NodeId to) { return scheduler_.now_us() < link(from, to).cut_until_us; }
   bool happens(std::uint64_t permille) { return permille > 0 && rng_.below(1000) < permille; }
 
   Scheduler& scheduler_;

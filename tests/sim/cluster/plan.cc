@@ -12,6 +12,11 @@ using Target = ClusterFault::Target;
 
 constexpr std::int64_t kFoundedUs = 250 * kMsUs;  // by then most clusters have a leader
 
+bool loses_data(const ClusterFault& fault) {
+  return fault.kind == Kind::disk_full || fault.kind >= Kind::upgrade ||
+         (fault.kind >= Kind::small_volume && fault.kind <= Kind::lost_tail);
+}
+
 replica::RaftSettings raft_settings(Rng& rng, std::size_t nodes) {
   replica::RaftSettings out;
   for (std::uint64_t id = 1; id <= nodes; ++id)
@@ -378,12 +383,15 @@ void enlarge_entry_cache(HistoryPlan& plan) {
 
 }  // namespace
 
+void draw_lossless_recovery(std::uint64_t seed, HistoryPlan& plan) {
+  Rng rng(seed, "lossless recovery");
+  std::vector<ClusterFault>& faults = plan.cluster->faults;
+  if (!rng.chance(50) || std::ranges::any_of(faults, loses_data)) return;
+  faults.push_back({.kind = Kind::recover, .at_us = rng.between(kFoundedUs, plan.active_us)});
+}
+
 void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan) {
   Rng rng(seed, "damaged tails");
-  const auto loses_data = [](const ClusterFault& fault) {
-    return fault.kind == Kind::disk_full || fault.kind >= Kind::upgrade ||
-           (fault.kind >= Kind::small_volume && fault.kind <= Kind::lost_tail);
-  };
   if (!rng.chance(50) || std::ranges::any_of(plan.cluster->faults, loses_data)) return;
   plan.node.broker.scrub_bytes_per_second = 1ULL << 20;
   enlarge_entry_cache(plan);
@@ -438,7 +446,7 @@ std::string to_string(const ClusterFault& fault) {
       "clock",   "disk_full", "disk_error",    "disk_hang",   "small_volume", "rot",
       "damage",  "lost_tail", "damaged_tails", "lost_record", "isolate",      "deaf",
       "mute",    "bridge",    "random_links",  "all_links",   "slow_channel", "rolling_restart",
-      "upgrade", "replace",   "wipe",          "roll_back"};
+      "upgrade", "replace",   "wipe",          "roll_back",   "recover"};
   constexpr std::array kTargets = {"one", "leader", "follower", "bad_disk", "minority", "majority", "all"};
   return fmt::format("{}{}{} at {} us ({}, {} us, count {}, loss {}{})",
                      kKinds.at(static_cast<std::size_t>(fault.kind)), fault.name.empty() ? "" : " ",

@@ -47,6 +47,7 @@ struct ClusterFault {
     replace,    // removes the targets, wipes them, adds them and promotes them
     wipe,       // a target loses its disk and restarts
     roll_back,  // a target restarts from a copy that is `us` old
+    recover,    // all nodes but the one with the newest log lose their disks, and a plan recovers that one
   };
   // `bad_disk` is one of a minority that stays the same throughout the history.
   enum class Target : std::uint8_t { one, leader, follower, bad_disk, minority, majority, all };

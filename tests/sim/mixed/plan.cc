@@ -386,6 +386,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   if (Rng columns(seed, "mixed shapes"); plan.lake.sink && columns.chance(35))
     add_columns(columns, mixed, *plan.lake.sink->environment);
 
+  if (plan.cluster) draw_lossless_recovery(seed, plan);
   if (plan.cluster) draw_damaged_tails(seed, plan);
   Rng bounds(seed, "mixed bounds");
   draw_bounds(bounds, plan.node);

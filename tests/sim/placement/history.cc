@@ -63,6 +63,7 @@ PlacementHistory::PlacementHistory(const HistoryPlan& plan, Trace::Keep keep) : 
   node.directory = stage_.tenants.directory_of(kDataDirectory, placement::kDirectoryGroup);
   for (std::size_t i = 0; i < plan.cluster->nodes; ++i) {
     machines_.push_back(std::make_unique<Machine>(world_, NodeId{i + 1}, node, plan.cluster->drift_ppm[i]));
+    machines_.back()->settings().standby = i + 1 == kStandbyNode;
     hosts_.emplace_back(stage_, *machines_.back());
     broker::claim_groups(machines_.back()->disk(), kDataDirectory, stage_.tenants).value();
     if (i >= kFounders) machines_.back()->hold();

@@ -96,7 +96,6 @@ void SimHost::start() {
   SimNode& directory = machine_.node();
   Running& run = *(running_ = std::make_unique<Running>(stage_, machine_));
   const placement::Settings settings{.zone = stage_.plan.placement->zones.at(machine_.id().value - 1),
-                                     .standby = machine_.id().value == kStandbyNode,
                                      .report_us = stage_.plan.placement->report_us};
   for (const auto& one : slots_)
     one->has_directory =

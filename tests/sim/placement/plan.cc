@@ -124,6 +124,7 @@ HistoryPlan make_placement_plan(std::uint64_t seed) {
   replica::RaftSettings& raft = broker.raft.emplace(*ordinary.node.broker.raft);
   raft.peers.resize(kFounders);
   raft.groups = plan.placement->groups + 1;
+  raft.placed = true;
   raft.heartbeat_us = 60 * kMsUs;
   raft.election_us = 150 * kMsUs;
   raft.clock_skew_max_us = 3600 * kSecondUs;

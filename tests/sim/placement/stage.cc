@@ -11,7 +11,7 @@ PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
       tenants(plan.placement->groups + 1, kFounders),
       scheduler(plan.seed ^ plan.salt << 48),
       trace(scheduler, keep) {
-  tenants.pin(std::string(kDefaultTenant), kDefaultGroup);
+  if (tenants.count() > kDefaultGroup) tenants.pin(std::string(kDefaultTenant), kDefaultGroup);
   scheduler.set_step_us_max(plan.cluster->step_us_max);
   scheduler.set_stall_us_max(plan.stall_us_max);
   bucket.faults = plan.bucket;
@@ -19,6 +19,7 @@ PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
   map.groups.resize(tenants.count());
   for (std::size_t number = 0; number < tenants.count(); ++number) {
     Group& group = groups.emplace_back(trace, counts);
+    if (plan.recovery) group.observer.disable();
     group.access.timeout_us = plan.node.request_us + 100 * kMsUs;
     group.access.listeners = &groups.front().access.nodes;
     group.access.haste = plan.cluster->haste;
@@ -27,6 +28,7 @@ PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
 }
 
 void PlacementStage::observe(std::size_t group, SimNode& replica) {
+  if (plan.recovery) return;
   replica::Membership seen = replica.broker().cluster()->replication().status().membership;
   replica::Membership& newest = groups[group].membership;
   if (seen.cluster_id != 0 && newest.cluster_id != 0 && seen.cluster_id != newest.cluster_id)
@@ -43,6 +45,7 @@ void PlacementStage::observe_all() {
 
 // Erasures wait only for the replicas in the map.
 void PlacementStage::on_created(std::size_t group, NodeId node) {
+  if (plan.recovery) return;
   groups[group].observer.on_data_lost(node);
   if (map.groups[group].on(node) == nullptr)
     trace.violate("the map lists every replica", "node {} creates one of group {}", node.value, group);

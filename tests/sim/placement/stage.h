@@ -13,6 +13,8 @@ namespace queen::sim {
 struct PlacementStage {
   PlacementStage(const HistoryPlan& history, Trace::Keep keep);
 
+  // The checks of these four assume that a group has one history, so a plan with a recovery skips them.
+
   // Checks the membership of an open replica, and keeps it if it is the newest.
   void observe(std::size_t group, SimNode& replica);
   // The same for every open replica.
