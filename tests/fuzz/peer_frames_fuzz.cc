@@ -41,15 +41,20 @@ void check_frames(BytesView bytes, std::size_t step) {
 
 void check_handshake(BytesView first, BytesView second) {
   const Bytes nonce(kNonceBytes, 'n');
-  AcceptorHandshake acceptor({NodeId{1}, 0, "token"}, nonce);
+  AcceptorHandshake acceptor({NodeId{1}, "token"}, nonce);
   const bool accepted = acceptor.receive({FrameType::hello, Bytes(first)}) &&
                         acceptor.receive({FrameType::proof, Bytes(second)});
   INVARIANT(!accepted, "the acceptor was convinced without the token");
 
-  ConnectorHandshake connector({NodeId{2}, 0, "token"}, {NodeId{1}, peer::Channel::log, ""}, nonce);
+  ConnectorHandshake connector({NodeId{2}, "token"}, {.to = NodeId{1}, .channel = peer::Channel::log}, nonce);
   const bool connected = connector.receive({FrameType::challenge, Bytes(first)}) &&
                          connector.receive({FrameType::accept, Bytes(second)});
   INVARIANT(!connected, "the connector was convinced without the token");
+
+  ConnectorHandshake guest({NodeId{}, "token"}, {.to = NodeId{}, .lane = kGuestLane}, nonce);
+  AcceptorHandshake host({NodeId{1}, "token"}, nonce);
+  INVARIANT(host.receive(guest.hello()).has_value(), "the hello of a guest was refused");
+  INVARIANT(!host.receive({FrameType::proof, Bytes(second)}), "a guest was admitted without the token");
   reason_name(decode_refusal(second).reason);
 }
 

@@ -107,7 +107,7 @@ FORGERIES = {
     "a symbolic link": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.SYMTYPE}), "not a regular file"),
     "a hard link": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.LNKTYPE}), "not a regular file"),
     "a device": (lambda f: f.links.update({"group0/qlog/REMOVED": tarfile.CHRTYPE}), "not a regular file"),
-    "a newer format": (lambda f: f.manifest.update(format=3), "newer release"),
+    "a newer format": (lambda f: f.manifest.update(format=4), "newer release"),
     "an older data version": (
         lambda f: f.manifest["groups"][0].update(dataVersion=11),
         "none below 12: restore it with release 0.1",

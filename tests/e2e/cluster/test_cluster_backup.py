@@ -7,6 +7,8 @@ import pytest
 from backups import COMPACTING, Load, back_up, held_backups, queenctl, restore, spawn_queenctl
 from harness import Broker
 from queue_ops import stored_ids
+from recovery import wait_set_aside, wait_voters
+from recovery import wait_stored as wait_stored_ids
 from test_cluster_groups import GROUPS, TENANTS, push_everywhere, stored, wait_stored
 from waiting import wait_until
 
@@ -70,18 +72,33 @@ def test_a_follower_that_is_behind_catches_up_before_its_backup(make_cluster, wo
         assert stored_ids(restored.start(), "q") == ["not on the follower"]
 
 
-def test_a_member_restored_in_place_and_the_old_cluster_refuse_each_other(cluster, work):
-    leader, node, other = cluster.roles()
-    push_until_accepted(leader, "before")
-    archive = back_up(leader, work / "leader.tar")
+def restore_in_place(cluster, node, work) -> None:
+    push_until_accepted(cluster.leader(), "before")
+    archive = back_up(cluster.leader(), work / "leader.tar")
     node.wipe()
     restore_member(archive, node)
-    node.start()
+
+
+def test_a_member_restored_in_place_with_a_new_token_and_the_old_cluster_refuse_each_other(make_cluster, work):
+    cluster = make_cluster(QUEEN_RAFT_TOKEN="the token of the old cluster").start()
+    leader, node, other = cluster.roles()
+    restore_in_place(cluster, node, work)
+    node.start(QUEEN_RAFT_TOKEN="the token of the new cluster")
     push_until_accepted(node, "new cluster")
     push_until_accepted(leader, "old cluster")
     assert node.membership()["voters"] == [node.id]
     wait_until(lambda: stored_ids(other, "q"), lambda found: found == ["before", "old cluster"])
     assert stored_ids(node, "q") == ["before", "new cluster"]
+
+
+@pytest.mark.full
+def test_a_member_restored_in_place_with_the_old_token_gives_way_to_the_old_cluster(cluster, work):
+    leader, node, _ = cluster.roles()
+    restore_in_place(cluster, node, work)
+    push_until_accepted(leader, "old cluster")
+    wait_set_aside(node.spawn())
+    wait_voters(cluster, [1, 2, 3])
+    wait_stored_ids(cluster, ["before", "old cluster"])
 
 
 @pytest.mark.full

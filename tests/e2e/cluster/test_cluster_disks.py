@@ -20,6 +20,7 @@ from harness import QUEENCTL
 from lake_check import check_lake
 from ledger import SHORT_DEADLINES, Ledger, elect, try_push, wait_log, wait_problem
 from mounts import mounted, require_root
+from recovery import operator, recover, wait_plan
 from replicas import SHORT_HOLD, check_replicas_equal, purged_index, write_entries, write_until_purged
 from requirements import require
 from sink_settings import FAST
@@ -278,7 +279,8 @@ def test_the_records_behind_the_damage_are_kept_for_a_node_that_starts_late(make
 
 
 @pytest.mark.full
-def test_a_record_without_an_intact_copy_is_reported_and_a_forced_recovery_says_what_it_drops(make_cluster):
+@pytest.mark.parametrize("command", ["cluster", "data"])
+def test_a_record_without_an_intact_copy_is_reported_and_a_recovery_says_what_it_drops(make_cluster, command):
     cluster, ledger = cluster_with_damaged_tails(make_cluster, ["q-4"] * 3)
     flip_message(cluster[1], "q-1")
     for node in cluster:
@@ -291,9 +293,15 @@ def test_a_record_without_an_intact_copy_is_reported_and_a_forced_recovery_says_
         )
     lost = int(cluster[1].raft()["problemText"].split("copy of entry ")[1].split(";")[0])
     assert try_push(cluster[1]).status_code == 503
-    for node in cluster:
-        node.kill9()
-    survivor = cluster[1].start(QUEEN_RAFT_FORCE_RECOVER="1")
+
+    if command == "cluster":  # all three voters run, but a majority that cannot elect is none
+        wait_plan(cluster[1], {0: "no_majority"}, reached=cluster)
+        survivor = cluster[recover(cluster[1])["groups"][0]["node"]].wait_ready()
+    else:
+        for node in cluster:
+            node.kill9()
+        operator(cluster[1])("data", "recover", cluster[1].directory, "--yes")
+        survivor = cluster[1].start()
     assert f"including entries {lost} to " in survivor.log()
     assert [record["transactionId"] for record in survivor.fetch_all("q", "p")] == ledger.names[:4]
 

@@ -138,7 +138,7 @@ def test_a_node_joins_and_leaves_every_group(groups):
     push_everywhere(groups[1], "before")
     node = groups.add_node()
     wait_until(lambda: members("voter") == [True] * 3)
-    assert members("raft") == [f"127.0.0.1:{node.raft_port + group}" for group in range(3)]
+    assert members("raft") == [node.raft_address] * 3
     push_everywhere(node, "after")
     wait_stored([node], ["before", "after"])
     groups.remove(node)

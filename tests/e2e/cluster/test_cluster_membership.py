@@ -1,11 +1,12 @@
-"""Adding, removing and replacing nodes, and forced recovery."""
+"""Adding, removing and replacing nodes through the membership routes, and the members that a recovery leaves out."""
 
 import concurrent.futures
 
 import pytest
 
 from api_errors import status_and_code
-from ledger import SHORT_DEADLINES, Ledger, try_push, wait_log, wait_problem
+from ledger import SHORT_DEADLINES, Ledger, wait_problem
+from recovery import recover_alone, wait_set_aside, wait_voters
 from replicas import check_replicas_equal
 from waiting import wait_until
 
@@ -91,34 +92,34 @@ def test_invalid_changes_are_refused(make_cluster):
 
 
 @pytest.mark.full
-def test_after_forced_recovery_the_old_members_are_refused(make_cluster):
+def test_a_member_that_returns_after_a_recovery_does_not_disturb_it(make_cluster):
     cluster = make_cluster(**SHORT_DEADLINES).start()
     survivor, returning, lost = cluster.roles()
     ledger = Ledger()
     ledger.push(survivor, 5)
+    cluster.wait_applied()
     for node in cluster:
         node.kill9()
-    assert survivor.spawn(QUEEN_RAFT_FORCE_RECOVER=str(lost.id)).wait_exit() == 1
-    survivor.start(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id))
+    recover_alone(survivor.spawn())
     assert survivor.membership()["voters"] == [survivor.id]
     ledger.push(survivor, 5)
     term = survivor.raft()["term"]
 
     returning.spawn()
-    wait_log(survivor, "other_cluster")
-    wait_log(returning, "other_cluster")
-    wait_problem(returning, "other_cluster")
-    assert "problem" not in survivor.raft()
-    assert try_push(returning).status_code == 503
+    wait_set_aside(returning)
+    ledger.push(returning.wait_ready())
+    ledger.check(cluster)
     raft = survivor.raft()
+    assert "problem" not in raft
     assert raft["role"] == "leader"
     assert raft["term"] == term
+    assert survivor.membership()["voters"] == [survivor.id], "a second voter would make either failure an outage"
 
-    returning.wipe()
-    cluster.promote(cluster.add_learner(returning))
-    ledger.check(cluster)
+    survivor.restart()
+    assert survivor.log().count("UNSAFE RECOVERY") == 1
+    lost.wipe()
+    lost.spawn()
+    wait_voters(cluster, [1, 2, 3])
     survivor.kill9()
-    assert survivor.spawn(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id)).wait_exit() == 1, "the setting was left in place"
-    survivor.start()
     ledger.push(returning)
     ledger.check(cluster)

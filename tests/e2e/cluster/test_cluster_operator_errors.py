@@ -6,11 +6,9 @@ import pytest
 
 from api_errors import status_and_code
 from cluster import Node, peer_list
-from ledger import wait_problem
+from ledger import Ledger, try_push, wait_problem
 from ports import free_port
-from waiting import wait_until
-
-ITEMS = {"items": [{"queue": "q", "payload": 1}]}
+from recovery import wait_set_aside, wait_voters
 
 
 @pytest.fixture
@@ -34,17 +32,23 @@ def test_an_emptied_founder_does_not_serve_a_second_cluster(grown):
 
 
 @pytest.mark.full
-def test_a_founder_that_was_emptied_while_the_others_were_down_stops_when_they_return(grown):
+def test_a_founder_that_was_emptied_while_the_others_were_down_gives_way_when_they_return(grown):
     founder, *others = grown
+    ledger = Ledger()
+    ledger.push(founder, 3)
     for node in others:
         node.kill9()
     founder.wipe()
     founder.start()
+    assert try_push(founder, "in the second cluster", "q").status_code == 201
+
     for node in others:
         node.spawn()
-    wait_until(lambda: founder.raft().get("role") == "stopped", explain=founder.log_tail)
-    assert "other_cluster" in founder.get("/health").json()["cause"]
-    assert founder.post("/api/v1/push", ITEMS).status_code == 503
+    wait_set_aside(founder)
+    assert founder.files_with("aside", "in the second cluster")
+    wait_voters(grown, [1, 2, 3])
+    ledger.push(founder)
+    ledger.check(grown)
 
 
 def test_a_node_on_another_peer_port_names_the_address_of_the_membership(cluster):

@@ -245,6 +245,16 @@ def check_queue(cluster, bucket, queue: str, count: int) -> None:
     verify_lake(cluster, bucket, queue, count)
 
 
+def wait_read_beyond_retention(node, queue: str, count: int) -> None:
+    """Reads the whole queue until retention has run, so that the node has taken some of it from the lake."""
+
+    def lake_reads() -> float:
+        assert [record["payload"] for record in node.fetch_all(queue, PARTITION)] == list(range(count))
+        return metric(node, 'queen_s3_read_requests_total{kind="data"}')
+
+    wait_until(lake_reads, lambda reads: reads > 0, interval=0.5)
+
+
 def verify_lake(cluster, bucket, queue: str, count: int) -> None:
     done = lake_ctl(bucket, "verify", queue, "--json", "--url", cluster[1].url(""))
     assert done.returncode == 0, done.stdout + done.stderr
@@ -305,9 +315,8 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
         )
         check_queue(cluster, bucket, queue, load.pushed[queue])
     load.check_kafka(bucket, committed, upgrading)
-    assert all(metric(node, 'queen_s3_read_requests_total{kind="data"}') > 0 for node in cluster), (
-        "nothing was read beyond retention"
-    )
+    for node in cluster:
+        wait_read_beyond_retention(node, QUEUES[0], load.pushed[QUEUES[0]])
     for node in cluster:
         assert node.terminate() == 0
         node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing

@@ -5,7 +5,6 @@ import contextlib
 import json
 import os
 import random
-import shutil
 import subprocess
 import threading
 
@@ -18,6 +17,7 @@ from kafka_support import Kafka, bootstrap_of, kafka_env
 from ledger import Ledger, try_push, wait_log
 from memory import stalled_clients
 from placed import DEFAULT_TENANT, PlacedCluster
+from recovery import aside_copies, operator, wait_set_aside
 from sink_settings import FAST
 from waiting import wait_until
 
@@ -210,16 +210,19 @@ def test_a_follower_that_is_short_of_memory_stops_the_growth_of_its_group(make_c
 
 
 @pytest.mark.full
-def test_a_forced_recovery_of_one_group_keeps_the_other_copies(make_cluster):
+def test_the_recovery_of_one_group_keeps_the_other_copies(make_cluster):
     cluster, ledger = make_cluster(**ONE_GROUP).start(), Ledger()
     survivor, *others = cluster.holders(1)
     ledger.push(survivor, 3)
-    survivor.restart(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id), QUEEN_RAFT_FORCE_RECOVER_GROUPS="1")
-    wait_until(cluster.placement, lambda status: "orphaned" in (status["groups"][0].get("blocked") or ""))
+    cluster.wait_applied(group=1)
+    survivor.kill9()
+    operator(survivor)("data", "recover", survivor.directory, "--group", 1, "--yes")
+    survivor.start()
     for node in others:
-        wait_log(node, "replica_closed")
+        wait_set_aside(node, group=1)
+        assert node.files_with("aside", "q-2")
+        assert aside_copies(node, group=0) == []
         ledger.push(node)
-        shutil.rmtree(node.directory / "groups/g1")
     wait_until(lambda: len(cluster.wait_settled()["groups"][0]["replicas"]) == 3)
     check(cluster, ledger)
 

@@ -88,10 +88,7 @@ def test_a_backup_through_one_node_restores_every_group_and_grows_to_three(place
     whole = archive.read_bytes()
     with tarfile.open(fileobj=io.BytesIO(whole)) as tar:
         last_part, checksums = (tar.getmember(name).offset for name in ("group2/backup.json", "SHA256SUMS"))
-    assert (
-        "expected group2/backup.json"
-        in queenctl("verify-backup", "-", stdin=whole[:last_part] + whole[checksums:], status=1)[1]
-    )
+    assert "SHA256SUMS has" in queenctl("verify-backup", "-", stdin=whole[:last_part] + whole[checksums:], status=1)[1]
     assert (
         "another group"
         in queenctl("verify-backup", "-", stdin=whole.replace(b'"group":2}', b'"group":1}'), status=1)[1]
@@ -154,8 +151,7 @@ def test_a_dead_node_is_reported_drained_and_removed(placed, work):
     assert [row[0] for row in table if row] == ["NODE", "1", "2", "3", "4", "GROUP", "1", "2", "The"]
     assert table[-1][-1] == "2"
     assert len(Ctl(placed.outsider(1).url("")).json("cluster", "members", "--group", 1)["members"]) == 3
-    assert "drain it first" in ctl.error("cluster", "remove", dead.id, "-y")
-    assert "4 consecutive ports" in ctl.error("cluster", "add-learner", 9, "--raft", "a:65533", "--http", "a:1")
+    assert "drain it first" in entry.change_members("DELETE", f"/members/{dead.id}").text
     assert "not in the cluster" in ctl.error("cluster", "drain", 9)
     entry.push([{"queue": "orders", "partition": "p", "payload": 1}])
 

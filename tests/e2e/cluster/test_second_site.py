@@ -2,7 +2,6 @@
 
 import contextlib
 import re
-import shutil
 import time
 
 import pytest
@@ -11,11 +10,13 @@ from confluent_kafka.admin import AdminClient
 from backups import queenctl
 from erasures import erase, files_of, populate, wait_erasure
 from eviction import metric
+from guides import code_blocks
 from harness import ROOT, Bucket
 from iceberg_readers import ICEBERG, PyIceberg
 from kafka_support import bootstrap_of, kafka_env
 from lake import micros
 from ledger import Ledger
+from recovery import aside_copies, history_of, operator, wait_plan, wait_set_aside, wait_stored, wait_voters
 from test_cluster_tenant_sinks import change_secret
 from test_erasure import wait_rows
 from test_lake_maintenance import findings, wait_table
@@ -24,16 +25,12 @@ from waiting import wait_until
 pytestmark = pytest.mark.full
 
 RUNBOOK = (ROOT / "docs/operations/second-site.md").read_text()
-STANDBY, RECOVER, RECOVER_GROUPS = (
-    dict(line.split("=") for line in block.split()) for block in re.findall(r"^```ini\n(.*?)^```", RUNBOOK, re.M | re.S)
-)
+[STANDBY] = (dict(line.split("=") for line in block.split()) for block in code_blocks(RUNBOOK, "ini"))
 
 
-def data_through(node) -> dict[int, float]:
-    """By group."""
-    [name] = re.findall(r"grep \^(\w+)", RUNBOOK)
-    lines = re.findall(rf'^{name}(?:{{\w+="(\d+)"}})? (\S+)$', node.get("/metrics/prometheus").text, re.M)
-    return {int(group or 0): float(seconds) for group, seconds in lines}
+def command_of_runbook(start: str) -> list[str]:
+    [command] = re.findall(rf"^queenctl ({start}.*)$", RUNBOOK, re.M)
+    return command.split()
 
 
 def stored(node) -> list[dict]:
@@ -46,39 +43,27 @@ def own_bucket(work):
         yield bucket
 
 
-def take_over(cluster, second: list, groups: dict, placed: bool) -> None:
-    """Steps 3 and 4. The first site returns at the worst time, while a node waits to be added."""
-    chosen, other = second
+def take_over(cluster, second: list, placed: bool) -> dict[int, float]:
+    """Step 2. Returns the time up to which the plan has promised the data of each group."""
+    groups = range(3 if placed else 1)
+    wait_plan(second[0], dict.fromkeys(groups, "no_majority"), reached=second)
+    plan = operator(second[0]).json(*command_of_runbook("cluster recover"), "--yes", "-o", "json")
+    assert plan["notReached"] == [1, 2, 3]
+
     for node in second:
-        node.settings.pop("QUEEN_RAFT_STANDBY", None)
-        node.settings["QUEEN_RAFT_TOKEN"] = "second" * 8
-
-    def recovering(node) -> dict[str, str]:
-        listed = ",".join(str(group) for group in groups[node] if group != 0 or node is chosen)
-        return dict.fromkeys(RECOVER, str(node.id)) | dict.fromkeys(RECOVER_GROUPS if placed else (), listed)
-
-    chosen.start(**recovering(chosen))
-    shutil.rmtree(other.directory / "groups/g0" if placed else other.directory)
-    other.spawn(**(recovering(other) if placed else {}))
-    cluster.heal()
-    wait_until(other.raft, lambda state: state.get("problem") == "joining", explain=other.log_tail)
-    cluster.change_members(
-        "POST", "/learners", {"id": other.id, "raft": other.raft_address, "http": other.http_address}, among=second
-    )
-    other.wait_ready()
+        node.wait_ready()
     if placed:
         wait_until(
             lambda: [
-                [each["ready"] for each in group["replicas"]]
-                for group in cluster.placement(chosen)["groups"]
+                [each["ready"] for each in group["replicas"] if each["state"] == "active"]
+                for group in cluster.placement(second[0])["groups"]
                 if group["group"]
             ],
             lambda ready: ready == [[True, True]] * 2,
             interval=0.25,
             explain=cluster.log_tails,
         )
-    else:
-        cluster.change_members("POST", "/promote", {"ids": [other.id]}, among=second)
+    return {each["group"]: each["dataThroughUs"] for each in plan["groups"]}
 
 
 @pytest.mark.long
@@ -88,15 +73,14 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
         proxied=True, placed=placed, QUEEN_RAFT_TOKEN="first" * 8, **own_bucket.settings("orders", **ICEBERG)
     ).start()
     first = list(cluster)
-    second = [
-        cluster.add_learner(cluster.new_node(**(STANDBY if placed else {"QUEEN_RAFT_JOIN": "true"}))) for _ in range(2)
-    ]
+    zone = {"QUEEN_RAFT_ZONE": "second"} if placed else {}
+    second = [cluster.join(**STANDBY, **zone) for _ in range(2)]
     group, holder = 0, second[0]
     if placed:
         cluster.wait_settled()
         group = cluster.group_of()
         [holder] = set(cluster.holders(group)) & set(second)
-        second.sort(key=lambda node: node is holder)  # the tenant is not on the node that recovers the directory
+        second.sort(key=lambda node: node is holder)  # the tenant is not on the node that queenctl asks
 
     old = Ledger("orders")
     with old.pushing(first[0], pause=0.05):
@@ -109,20 +93,19 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
     assert not any("queue_task_started" in node.log() for node in second)
 
     change_secret(own_bucket, work / "minio")
-    groups = {node: data_through(node) for node in second}
-    promised = [each["transactionId"] for each in stored(first[0]) if micros(each["ts"]) / 1e6 <= groups[holder][group]]
-    for node in second:
+    for node in second:  # one MinIO has one secret, so the second site gets its own only now
         assert node.terminate() == 0
         node.settings.update(own_bucket.settings("orders", **ICEBERG))
-    take_over(cluster, second, groups, placed)
+        node.spawn()
+    through_us = take_over(cluster, second, placed)[group]
+    promised = [each["transactionId"] for each in stored(first[0]) if micros(each["ts"]) <= through_us]
 
     node = second[0]
     kept = [each["transactionId"] for each in stored(node)]
     assert kept == old.names[: len(kept)]
     assert 0 < len(promised) <= len(kept) <= len(promised) + 2 < len(old.names)
     wait_until(lambda: "the bucket is ahead" in node.get("/api/v1/lake").text, interval=0.2, explain=cluster.log_tails)
-    [command] = re.findall(r"^queenctl (lake continue .*)$", RUNBOOK, re.M)
-    queenctl(*command.split(), "--server", node.url(""))
+    queenctl(*command_of_runbook("lake continue"), "--server", node.url(""))
 
     mirrored, term = list(old.names), node.raft()["term"]
     old.push(first[0], 3)
@@ -135,9 +118,20 @@ def test_the_second_site_takes_over_and_the_first_cannot_disturb_it(make_cluster
     wait_rows(node, len(mirrored + new))
     assert [each["transactionId"] for each in stored(node)] == kept + new
     assert node.raft()["term"] == term
-    assert node.membership()["voters"] == [4, 5]
+    history, set_aside = history_of(node, group), [aside_copies(each) for each in second]
+
+    # The first site returns, with a majority and with more entries than the second.
+    cluster.heal()
     for each in first:
-        each.kill9()
+        wait_set_aside(each, group)
+        assert each.files_with("aside", old.names[-1])
+    wait_stored(cluster, kept + new, "orders")
+    assert history_of(cluster.leader(group=group), group) == history
+    assert [aside_copies(each) for each in second] == set_aside
+    if not placed:  # with placement, leadership is handed to the voters that return
+        wait_voters(cluster, [1, 2, 3, 4, 5])
+        assert node.raft()["term"] == term
+
     assert sorted(PyIceberg(node.url(""), node.settings).rows("orders", ["transaction_id"])) == sorted(
         (name,) for name in mirrored + new
     )

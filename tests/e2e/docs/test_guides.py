@@ -8,7 +8,7 @@ import time
 import pytest
 
 from guides import Reader, steps
-from ports import free_port, free_port_block
+from ports import free_port
 
 # Each page has the number of outputs that it shows. These use the node of the tutorial, one after the other.
 BOTH_LANGUAGES = {
@@ -36,7 +36,7 @@ OWN_NODE = {
     "guides/encryption.md": 6,
     "guides/securing-a-node.md": 3,
     "operations/verify-a-directory.md": 1,
-    "operations/backup.md": 5,
+    "operations/backup.md": 7,
     "guides/least-privilege.md": 5,
     "guides/columns.md": 5,
 }
@@ -84,14 +84,16 @@ def test_on_call(reader):
 
 
 @pytest.mark.full
-def test_running_a_cluster(reader):
-    assert reader.follow("operations/cluster.md") == 8
+@pytest.mark.parametrize("placed", [False, True], ids=["plain", "placed"])
+def test_running_a_cluster(reader, placed):
+    if placed:
+        reader.substitutions["QUEEN_RAFT_REPLICATOR=raft"] = r"\g<0> QUEEN_RAFT_REPLICAS=3 QUEEN_RAFT_GROUPS=2"
+    assert reader.follow("operations/cluster.md") == 10
 
 
 @pytest.mark.full
 def test_scaling_out(reader):
-    reader.substitutions[r"(?<=1:)75(?=[1-4]0\b|\$)"] = str(free_port_block(150) // 100 + 1)
-    assert reader.follow("operations/placement.md") == 3
+    assert reader.follow("operations/placement.md") == 1
 
 
 @contextlib.contextmanager

@@ -64,10 +64,10 @@ def test_help_mentions_kafka_and_clusters():
     assert "cluster" in summary
 
 
-def test_the_three_examples_of_the_help_are_valid(work):
+def test_the_examples_of_the_help_are_valid(work):
     (work / "cluster.token").write_text("0123456789abcdef" * 4)
     examples = re.split(r"^  #.*\n", queen("--help").stdout.partition("Examples:")[2], flags=re.M)[1:]
-    assert len(examples) == 3
+    assert len(examples) == 4
 
     environment = {"PATH": f"{BINARY.parent}:{os.environ['PATH']}", "HOME": str(work)}
     for example in examples:

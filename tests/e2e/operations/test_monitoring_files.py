@@ -145,13 +145,14 @@ def dashboard_queries() -> list[str]:
 
 
 def alert_selectors() -> set[str]:
-    """The series that the alerts read. Only a failing bucket has series with the codes of errors."""
+    """The series that the alerts read. Only a failing bucket has series with the codes of errors. Those of placement
+    are read in cluster/test_placement_balance.py."""
     selectors = {
         selector
         for rule in ALERTS.values()
         for selector in re.findall(r"\b(?:queen_\w+|up)\b(?:\{.*?\})?", rule["expr"])
     }
-    return {re.sub(r"\{code=~.*", '{code!=""}', selector) for selector in selectors}
+    return {re.sub(r"\{code=~.*", '{code!=""}', selector) for selector in selectors if "_placement_" not in selector}
 
 
 def use_every_feature(node) -> None:

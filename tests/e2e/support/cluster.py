@@ -20,6 +20,17 @@ from waiting import wait_until
 SNAPSHOT_EXIT = 75
 NOT_EXECUTED = 126  # as in a shell
 MEMBERSHIP = "/api/v1/system/raft/membership"
+# A node that is started with --join needs none of these.
+IMPLIED_BY_JOIN = (
+    "QUEEN_RAFT_REPLICATOR",
+    "QUEEN_RAFT_NODE_ID",
+    "QUEEN_RAFT_PEERS",
+    "QUEEN_RAFT_GROUPS",
+    "QUEEN_RAFT_REPLICAS",
+    "QUEEN_TENANT_GROUPS",
+    "QUEEN_QLOG_SHARDS",
+    "QUEEN_QLOG_LANES",
+)
 
 
 class Node(Broker):
@@ -28,9 +39,9 @@ class Node(Broker):
 
     def __init__(self, node_id: int, directory: pathlib.Path, proxied: bool, **settings: str):
         self.id = node_id
-        # Placement adds the directory group and the relay.
-        self.peer_ports = int(settings.get("QUEEN_RAFT_GROUPS", 1)) + (2 if "QUEEN_RAFT_REPLICAS" in settings else 0)
-        first_port = free_port if self.peer_ports == 1 else lambda: free_port_block(max(self.peer_ports, 10))
+        # Tests of the upgrade run release 0.2, which takes a port for each group, the directory group and the relay.
+        old_ports = int(settings.get("QUEEN_RAFT_GROUPS", 1)) + (2 if "QUEEN_RAFT_REPLICAS" in settings else 0)
+        first_port = free_port if old_ports == 1 else lambda: free_port_block(max(old_ports, 10))
         self.raft_port = first_port()
         self.listen_port = first_port() if proxied else self.raft_port
 
@@ -303,9 +314,25 @@ class Cluster:
         node = Node(node_id, self.directory / f"node{node_id}", self.links is not None, **{**self.settings, **settings})
         self.nodes = [*self.nodes, node]
         node.settings["QUEEN_RAFT_PEERS"] = peer_list(self.nodes)
-        for offset in range(node.peer_ports if self.links else 0):
-            self.links.add_proxy(node_id, node.raft_port + offset, node.listen_port + offset)
+        if self.links:
+            self.links.add_proxy(node_id, node.raft_port, node.listen_port)
         return node
+
+    def new_joiner(self, *through: Node, **settings: str) -> Node:
+        """A node that is not started yet, and will join through these members. Its `id` is the one that the cluster
+        is expected to assign."""
+        node = self.new_node()
+        for name in IMPLIED_BY_JOIN:
+            node.settings.pop(name, None)
+        node.settings["QUEEN_RAFT_JOIN_ADDR"] = ",".join(member.raft_address for member in through)
+        if self.links:
+            node.settings["QUEEN_RAFT_ADVERTISE"] = f"{node.raft_address}/{node.http_address}"
+        node.settings.update(settings)
+        return node
+
+    def join(self, **settings: str) -> Node:
+        """Starts a node with --join, and waits until it is healthy."""
+        return self.new_joiner(*self.running(), **settings).start()
 
     def change_members(
         self, method: str, path: str, body: dict | None = None, among: Iterable[Node] | None = None

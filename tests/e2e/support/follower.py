@@ -9,7 +9,7 @@ import pathlib
 from cluster import Node, peer_list
 from harness import Broker
 from placed import PLACEMENT
-from ports import free_port, free_port_block
+from ports import free_port
 from waiting import wait_until
 
 THROUGH_FOLLOWER = os.environ.get("QUEEN_TEST_THROUGH_FOLLOWER")
@@ -28,7 +28,7 @@ class Follower(Broker):
             Node(number, self.directory.with_name(f"{self.directory.name}-node{number}"), False, **LAYOUT)
             for number in range(1, own)
         ]
-        address = f"127.0.0.1:{free_port_block() if LAYOUT else free_port()}"
+        address = f"127.0.0.1:{free_port()}"
         self.peers = f"{peer_list(self.others)},{own}={address}/127.0.0.1:{self.port}"
         self.identity = {
             "QUEEN_RAFT_REPLICATOR": "raft",

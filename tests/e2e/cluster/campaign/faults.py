@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from campaign.host import Host
 from cluster import Cluster, Node, peer_list
 from ports import free_port
+from recovery import recover_alone, wait_voters
 from replicas import write_until_purged
 from waiting import wait_until
 
@@ -427,13 +428,17 @@ wrong_peer_list = functools.partial(empty_voter, wrong_peers=True)
 
 
 @fault
-def forced_recovery(nemesis: Nemesis) -> Iterator:
+def recovery_without_a_majority(nemesis: Nemesis) -> Iterator:
     """Only the last leader survives. It has every committed entry, so nothing may be lost."""
     survivor = nemesis.cluster.leader()
     lost = nemesis.cluster.others(survivor)
     nemesis.stop([*lost, survivor])
-    nemesis.note(f"forced recovery of {survivor}")
-    survivor.start(QUEEN_RAFT_FORCE_RECOVER=str(survivor.id))
+    nemesis.note(f"recovery of {survivor}")
+    recover_alone(survivor.spawn())
     yield
     for node in lost:
-        nemesis.rejoin(node)
+        nemesis.note(f"{node} starts on an empty directory")
+        node.wipe()
+        nemesis.hosts[node].keep_unsynced_writes()
+        node.start()
+    wait_voters(nemesis.cluster, sorted(node.id for node in nemesis.cluster))

@@ -165,7 +165,7 @@ SCENARIOS = {
             f.full_disk,
             f.full_disk,
             f.long_quorum_loss,
-            f.forced_recovery,
+            f.recovery_without_a_majority,
             f.token_rotation,
             f.empty_voter,
             f.wrong_peer_list,
