@@ -120,12 +120,13 @@ groups:
 
   - name: queen-cluster
     rules:
+      # With placement, the second series remains when all nodes of a group are down.
       - alert: QueenNoLeader
-        expr: max by (cluster, group) (queen_raft_has_leader) == 0
+        expr: max by (cluster, group) (queen_raft_has_leader or queen_placement_has_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: 'No node of {{ $labels.cluster }} knows a leader.'
+          summary: 'No node of {{ $labels.cluster }} knows a leader of Raft group {{ or $labels.group "0" }}.'
           runbook: docs/operations/runbook.md#queennoleader
 
       # A rolling restart of three nodes changes the leader up to three times.
@@ -143,6 +144,35 @@ groups:
         annotations:
           summary: 'The leader of {{ $labels.cluster }} does not hear from node {{ $labels.node }}.'
           runbook: docs/operations/runbook.md#queenmemberunreachable
+
+      # The leader measures this, so it also fires for a member that is not scraped, as at a second site.
+      - alert: QueenMemberLag
+        expr: |-
+          max by (cluster, group, node) (queen_raft_member_lag_seconds) > 60
+          unless max by (cluster, group, node) (queen_raft_member_has_copy) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.node }} of {{ $labels.cluster }} is {{ $value | humanizeDuration }} behind in Raft group {{ or $labels.group "0" }}.'
+          runbook: docs/operations/runbook.md#queenmemberlag
+
+      # A first copy may take a while. Raise `for` if that of your largest group takes longer.
+      - alert: QueenMemberWithoutCopy
+        expr: max by (cluster, group, node) (queen_raft_member_has_copy) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: 'Node {{ $labels.node }} of {{ $labels.cluster }} has no copy of Raft group {{ or $labels.group "0" }}.'
+          runbook: docs/operations/runbook.md#queenmemberwithoutcopy
+
+      # Most nodes must agree, because one that is cut off has an old map and hears no progress.
+      - alert: QueenMoveStalled
+        expr: avg by (cluster, group) (queen_placement_move_stalled) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A new replica of Raft group {{ $labels.group }} of {{ $labels.cluster }} makes no progress.'
+          runbook: docs/operations/runbook.md#queenmovestalled
 
       - alert: QueenFollowerBehind
         expr: queen_raft_apply_lag_seconds > 30 and queen_raft_has_leader == 1

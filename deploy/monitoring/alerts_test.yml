@@ -219,6 +219,20 @@ tests:
         exp_samples:
           - {labels: '{cluster="a"}', value: 1}
 
+  - name: QueenNoLeader of a placed group whose nodes are down
+    interval: 1m
+    input_series:
+      - {series: 'queen_raft_has_leader{cluster="a", instance="n1", group="1"}', values: 1x4 stale}
+      - {series: 'queen_placement_has_leader{cluster="a", instance="n4", group="1"}', values: 1x4 0x15}
+      - {series: 'queen_placement_has_leader{cluster="a", instance="n4", group="2"}', values: 1x20}
+    alert_rule_test:
+      - {alertname: QueenNoLeader, eval_time: 4m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenNoLeader", alertstate="firing"})
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{cluster="a", group="1"}', value: 1}
+
   - name: QueenLeaderChanges
     interval: 1m
     input_series:
@@ -245,6 +259,52 @@ tests:
         eval_time: 8m
         exp_samples:
           - {labels: '{cluster="a", node="2"}', value: 1}
+
+  - name: QueenMemberLag
+    interval: 1m
+    input_series:
+      - {series: 'queen_raft_member_lag_seconds{cluster="a", instance="n1", group="0", node="4"}', values: 0x10}
+      - {series: 'queen_raft_member_lag_seconds{cluster="a", instance="n1", group="1", node="4"}', values: 0+60x10}
+      - {series: 'queen_raft_member_lag_seconds{cluster="a", instance="n1", group="1", node="5"}', values: 0+60x10}
+      - {series: 'queen_raft_member_has_copy{cluster="a", instance="n1", group="1", node="4"}', values: 1x10}
+      - {series: 'queen_raft_member_has_copy{cluster="a", instance="n1", group="1", node="5"}', values: 0x10}
+    alert_rule_test:
+      - {alertname: QueenMemberLag, eval_time: 6m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenMemberLag", alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{cluster="a", group="1", node="4"}', value: 1}
+
+  - name: QueenMemberWithoutCopy
+    interval: 1m
+    input_series:
+      - {series: 'queen_raft_member_has_copy{cluster="a", instance="n1", group="1", node="4"}', values: 0x10 1x30}
+      - {series: 'queen_raft_member_has_copy{cluster="a", instance="n1", group="1", node="5"}', values: 0x40}
+    alert_rule_test:
+      - {alertname: QueenMemberWithoutCopy, eval_time: 29m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenMemberWithoutCopy", alertstate="firing"})
+        eval_time: 31m
+        exp_samples:
+          - {labels: '{cluster="a", group="1", node="5"}', value: 1}
+
+  - name: QueenMoveStalled
+    interval: 1m
+    input_series:
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n1", group="1"}', values: 1x15}
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n2", group="1"}', values: 1x15}
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n3", group="1"}', values: 0x15}
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n1", group="2"}', values: 0x15}
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n2", group="2"}', values: 0x15}
+      - {series: 'queen_placement_move_stalled{cluster="a", instance="n3", group="2"}', values: 1x15}
+    alert_rule_test:
+      - {alertname: QueenMoveStalled, eval_time: 9m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenMoveStalled", alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{cluster="a", group="1"}', value: 1}
 
   - name: QueenFollowerBehind
     interval: 1m

@@ -6,7 +6,7 @@ replicas: 3
 placement:
   enabled: false
   replicasPerGroup: 3  # or 5
-  groups: 12  # the pods use the peer ports from 7400 to 7401 + groups
+  groups: 12
   # The pod label that names its zone. Kubernetes 1.35 and later copy this one from the host; before, an admission
   # webhook must. Without the label, the replicas of a group may share a zone.
   zoneLabel: topology.kubernetes.io/zone

@@ -9,7 +9,7 @@ spec:
     matchLabels: {{- include "queen.selector" . | nindent 6 }}
   policyTypes: [Ingress]
   ingress:
-    # All ports, because each Raft group has a peer port of its own.
+    # The nodes may reach each other on every port. Other pods cannot reach the peer port.
     - from:
         - podSelector:
             matchLabels: {{- include "queen.selector" . | nindent 14 }}
