@@ -251,6 +251,7 @@ void Brokers::start(std::function<void()> restart) {
 
 void Brokers::serve_joiners() {
   std::vector<replica::Cluster*> clusters;
+  clusters.reserve(fixed_groups());
   for (std::size_t number = 0; number < fixed_groups(); ++number)
     clusters.push_back(&groups_[number].broker->cluster()->replication());
 

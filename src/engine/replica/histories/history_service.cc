@@ -89,9 +89,9 @@ class RunningHistoryService final : public HistoryService {
  public:
   explicit RunningHistoryService(Parts parts) : parts_(std::move(parts)) {
     if (parts_.transport == nullptr) return;
-    parts_.transport->start(
-        {.on_message = [this](NodeId from, peer::Channel, Bytes bytes) { return on_message(from, bytes); },
-         .on_unreachable = [](NodeId, peer::Channel) {}});
+    parts_.transport->start({.on_message = [this](NodeId from, peer::Channel,
+                                                  const Bytes& bytes) { return on_message(from, bytes); },
+                             .on_unreachable = [](NodeId, peer::Channel) {}});
   }
 
   void start() override {
@@ -126,6 +126,7 @@ class RunningHistoryService final : public HistoryService {
     }
 
     std::vector<Task<Result<NodeCopies>>> calls;
+    calls.reserve(requests.size());
     for (auto& [node, request] : requests) calls.push_back(call(node, std::move(request), response_us()));
     const auto results = co_await when_all(std::move(calls));
 

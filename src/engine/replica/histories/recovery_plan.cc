@@ -230,6 +230,7 @@ class GroupPlanner {
     if (members.empty()) add(*kept.copy);
 
     std::vector<Member> out;
+    out.reserve(members.size());
     for (const auto& [id, member] : members) out.push_back(member);
     return out;
   }

@@ -34,6 +34,7 @@ class RecoveryClient {
   // Carries the plan out if `digest` is its own.
   Expected<std::string> plan(const std::vector<std::string>& keeps, std::string_view digest = {}) const {
     std::vector<std::string> quoted;
+    quoted.reserve(keeps.size());
     for (const std::string& keep : keeps) quoted.push_back(json_string(keep));
     std::string body;
     add_field(body, "keep", json_array(quoted));
