@@ -27,6 +27,13 @@ find_package(yaml-cpp CONFIG REQUIRED)
 find_package(ZLIB REQUIRED)
 find_package(zstd CONFIG REQUIRED)
 
+# conda-forge has no libpq for arm64. A build without it refuses connectors.
+string(COMPARE EQUAL ${CMAKE_SYSTEM_PROCESSOR} x86_64 platform_has_libpq)
+option(QUEEN_CONNECTORS "Build the connectors for PostgreSQL (needs libpq)" ${platform_has_libpq})
+if(QUEEN_CONNECTORS)
+  find_package(Libpq REQUIRED)
+endif()
+
 find_package(PkgConfig REQUIRED)
 pkg_check_modules(libarchive REQUIRED IMPORTED_TARGET libarchive)
 pkg_check_modules(lz4 REQUIRED IMPORTED_TARGET liblz4)

@@ -6,12 +6,9 @@ import contextlib
 import datetime
 import decimal
 import json
-import os
 import pathlib
 import re
-import shutil
 import subprocess
-import tempfile
 
 import pytest
 import requests
@@ -26,13 +23,12 @@ from harness import ROOT, new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import AGAINST_APACHE, Kafka, application, bootstrap_of, class_path, java, kafka_env
 from ports import free_port
-from requirements import require
+from postgres import PROGRAMS, Postgres
 from test_kafka_transactions import begin
 from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.long]
 
-POSTGRES = ROOT / ".toolchain/postgresql/usr/lib/postgresql/15/bin"
 CHANGES = "shop.public.orders"
 
 
@@ -200,33 +196,10 @@ def test_streams_restores_nothing_after_a_clean_restart(kafka, tmp_path):
 @pytest.fixture
 def postgres():
     """Its port, and a function that runs SQL and returns its output."""
-    require(POSTGRES.exists(), "PostgreSQL (scripts/setup full, as root)")
-    port, user = free_port(), "nobody" if os.geteuid() == 0 else None  # it refuses to run as root
-    with tempfile.TemporaryDirectory() as directory:
-        os.chmod(directory, 0o777)
-        programs = pathlib.Path(
-            shutil.copytree(POSTGRES.parents[3], f"{directory}/usr", symlinks=True), *POSTGRES.parts[-4:]
-        )
-
-        def run(program: str, *arguments: str, stdout=None) -> bytes | None:
-            return subprocess.run(
-                [programs / program, *arguments],
-                user=user,
-                cwd=directory,
-                env={"PGDATA": "data"},
-                check=True,
-                stdout=stdout,
-            ).stdout
-
-        run("initdb", "--username=postgres", "--auth=trust", "--encoding=UTF8", "--no-sync")
-        run("pg_ctl", "start", "-o", f"-p {port} -k {directory} -c wal_level=logical -c fsync=off -c jit=off")
-        yield (
-            port,
-            lambda sql: run(
-                "psql", f"postgresql://postgres@127.0.0.1:{port}", "-At", "--command", sql, stdout=subprocess.PIPE
-            ),
-        )
-        run("pg_ctl", "stop", "--mode=immediate")
+    server = Postgres(jit="off").start()
+    psql = [PROGRAMS / "psql", server.database().url(), "--no-psqlrc", "-At", "--command"]
+    yield server.port, lambda sql: subprocess.check_output([*psql, sql])
+    server.close()
 
 
 def connect_worker(kafka: Kafka, url: str, directory: pathlib.Path):
