@@ -98,6 +98,12 @@ class Kafka:
     def produce(self, topic: str, records: list[dict], options: dict | None = None) -> list:
         """Each record has the arguments of Producer.produce(). Returns the offset or the name of the error of each."""
         producer, results = Producer({**self.options, "message.timeout.ms": 60_000, **(options or {})}), {}
+
+        # Records for a topic that the client does not know yet reach their partition one by one, when its metadata
+        # arrives. During flush() each may be sent at once, which would split the batch that a long linger is to give.
+        if "linger.ms" in (options or {}):
+            producer.list_topics(topic, timeout=60)
+
         for index, record in enumerate(records):
             producer.produce(
                 topic,
