@@ -92,6 +92,15 @@ namespace queen {
   ROW(not_mirrored_yet, 409, 0)                                                      \
   ROW(lake_range_lost, 410, 0)                                                       \
   ROW(lake_unavailable, 503, 1)                                                      \
+  /* PostgreSQL connectors. */                                                       \
+  ROW(bad_connector_name, 400, 0)                                                    \
+  ROW(egress_refused, 400, 0)                                                        \
+  ROW(invalid_connector, 400, 0)                                                     \
+  ROW(not_a_source, 400, 0)                                                          \
+  ROW(connector_not_found, 404, 0)                                                   \
+  ROW(connectors_unsupported, 409, 0)                                                \
+  ROW(kind_change, 409, 0)                                                           \
+  ROW(too_many_connectors, 409, 0)                                                   \
   /* The proxy. */                                                                   \
   ROW(invalid, 400, 0)                                                               \
   ROW(unauthorized, 401, 0)                                                          \

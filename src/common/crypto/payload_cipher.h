@@ -17,7 +17,7 @@ namespace queen::crypto {
 
 using Nonce = std::array<unsigned char, 24>;
 
-enum class Purpose : char { payload = 'p', sink_secret = 's' };
+enum class Purpose : char { payload = 'p', sink_secret = 's', connector_secret = 'c' };
 
 // The associated data of a ciphertext, which decrypts only with the same purpose and tenant.
 struct Binding {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -24,6 +25,13 @@ class Consumers;
 class HeldMemory;
 class SnapshotSource;
 struct Health;
+
+// Asks to be told of each write to a KV row of the namespace `ns` whose key starts with `prefix`.
+struct KvWatch {
+  std::string_view ns, prefix;  // static storage
+  // Runs on the apply thread once reads see the change, whichever node has made it. It must not block.
+  std::function<void(const std::string& tenant)> changed;
+};
 
 // Thread-safe and read-only. The objects that it returns live as long as the broker.
 class AdminService {
@@ -52,6 +60,8 @@ class AdminService {
   virtual Executor& scan_lane() = 0;
   // Creates snapshots for backups. Null if the broker has no data directory.
   virtual SnapshotSource* snapshots() { return nullptr; }
+  // Adds a watch, which lasts as long as the broker. It is not told of rows that go with their tenant.
+  virtual void watch_kv(KvWatch) {}
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;

@@ -18,7 +18,8 @@ enum class PeerService : std::uint8_t {
   consumers = 9,
   group_lag = 10,
   kafka_address = 11,
-  placement_report = 12
+  placement_report = 12,
+  connectors = 13
 };
 
 // Thread-safe; no call blocks.

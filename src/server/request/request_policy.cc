@@ -107,7 +107,8 @@ void truncate_errors(machine::AckCommand& ack) {
 std::size_t stored_messages(const machine::PushOutcome& outcome) {
   std::size_t count = 0;
   for (const auto& batch : outcome.batches)
-    for (const machine::PushItemOutcome& item : batch.items) count += item.first_in_batch ? 0U : 1U;
+    for (const machine::PushItemOutcome& item : batch.items)
+      if (item.status == machine::PushItemOutcome::Status::queued && !item.first_in_batch) ++count;
   return count;
 }
 

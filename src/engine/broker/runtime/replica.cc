@@ -153,6 +153,10 @@ class Replica final : public Broker, WriteService, AdminService {
   Jobs& jobs() override { return jobs_.runner(); }
   Executor& scan_lane() override { return *context_.threads.retention; }
   SnapshotSource* snapshots() override { return &snapshots_; }
+  void watch_kv(KvWatch watch) override {
+    const MutexLock lock(kv_watches_mutex_);
+    kv_watches_.push_back(std::move(watch));
+  }
   void post(UniqueFunction<void()> work) override { context_.threads.admin_readers->post(std::move(work)); }
 
  private:
@@ -228,8 +232,21 @@ class Replica final : public Broker, WriteService, AdminService {
     }
   }
 
+  template <class KvEffect>
+  void tell_kv_watches(const KvEffect* effect) {
+    if (effect == nullptr) return;
+
+    const MutexLock lock(kv_watches_mutex_);
+    for (const KvWatch& watch : kv_watches_)
+      if (effect->ns == watch.ns && effect->key.starts_with(watch.prefix)) watch.changed(effect->tenant);
+  }
+
   void on_applied(const machine::Entry& entry, const machine::Applied& applied) {
     jobs_.after_apply(applied);
+    for (const machine::Effect& effect : entry.effects) {
+      tell_kv_watches(std::get_if<machine::KvPut>(&effect));
+      tell_kv_watches(std::get_if<machine::KvDelete>(&effect));
+    }
 
     for (const auto& [tenant, queue] : applied.queues) pops_.wake({tenant, queue});
     for (const auto& [tenant, queue, at] : applied.later) pops_.wake_at({tenant, queue}, at);
@@ -246,6 +263,8 @@ class Replica final : public Broker, WriteService, AdminService {
   const ReplicaContext context_;
   query::History history_{context_.store};
   ColdLake lake_{context_, history_};
+  Mutex kv_watches_mutex_;
+  std::vector<KvWatch> kv_watches_ GUARDED_BY(kv_watches_mutex_);
   Pipeline pipeline_;
   Consumers consumers_{context_.store, pipeline_.held_memory(), context_.clock};
   ReplicaMetrics metrics_;

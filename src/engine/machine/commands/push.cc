@@ -341,7 +341,7 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
 }
 
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
-                                 PushOutcome& out) {
+                                 OnDuplicate on_duplicate, PushOutcome& out) {
   using Status = PushItemOutcome::Status;
   auto pushed = plan(cycle, command, push);
   if (!pushed) return Rollback{std::string(name_of(pushed.error().code)), std::move(pushed.error().error)};
@@ -355,7 +355,8 @@ std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const Pus
       if (item.status == Status::too_large)
         return Rollback{"too_large", entry_limit_error("the push to partition " + where(),
                                                        push.batches[i].weight(), push.batch_bytes_max)};
-      if (item.status == Status::duplicate && !item.first_in_batch)
+      const bool repeats_stored = item.status == Status::duplicate && !item.first_in_batch;
+      if (repeats_stored && on_duplicate == OnDuplicate::roll_back)
         return Rollback{"duplicate", "partition " + where() + " already contains a pushed transactionId"};
     }
   }

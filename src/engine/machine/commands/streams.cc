@@ -41,7 +41,9 @@ struct StreamsCyclePlanner {
   StreamsCycleOutcome& out;
 
   std::optional<Rollback> ack();
-  std::optional<Rollback> push() { return push_all(cycle, command, body.push, out.push); }
+  std::optional<Rollback> push() {
+    return push_all(cycle, command, body.push, OnDuplicate::roll_back, out.push);
+  }
   void state();
 
  private:

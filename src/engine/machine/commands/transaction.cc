@@ -19,7 +19,7 @@ struct Transaction {
 
   // The parts of a transaction run in this order, and the error of the first that fails is reported.
   StepResult acks();
-  StepResult pushes() { return push_all(cycle, command, body.push, out.push); }
+  StepResult pushes();
   StepResult positions();
   StepResult kv();
   StepResult timers();
@@ -49,6 +49,11 @@ StepResult Transaction::acks() {
     for (const AckItemOutcome& item : acked.items)
       if (!item.success) return Rollback{"rejected_ack", item.error};
   return std::nullopt;
+}
+
+StepResult Transaction::pushes() {
+  const OnDuplicate on_duplicate = body.drops_duplicates ? OnDuplicate::drop : OnDuplicate::roll_back;
+  return push_all(cycle, command, body.push, on_duplicate, out.push);
 }
 
 StepResult Transaction::positions() {

@@ -62,6 +62,7 @@ inline Position kafka_position(std::string_view topic, std::int32_t partition, s
 // Operations that commit atomically in one entry.
 struct TransactionCommand {
   static constexpr std::size_t kCommandId = 11;
+  static constexpr std::size_t kOriginalFields = 6;
   using Outcome = struct TransactionOutcome;
   // One for each consumer group, in the order in which the request first names them.
   std::vector<AckCommand> acks;
@@ -71,12 +72,17 @@ struct TransactionCommand {
   TimersCommand timers;
   // The most bytes that `positions` may add to the log entry; from QUEEN_RAFT_ENTRY_MAX_BYTES.
   std::uint64_t positions_bytes_max = 96ULL << 20;
+  // If set, a message that duplicates a stored one is dropped, as in a plain push, and the rest commits. It
+  // is for a writer that guards its retries in another way, such as by a `required` KV operation, and does
+  // not choose its ids. Needs kConnectorsVersion.
+  bool drops_duplicates = false;
 
   void check(CommandRules& rules) const;
   std::uint64_t estimated_bytes() const;
   bool grows() const { return !push.batches.empty() || kv.grows() || timers.grows(); }
 };
-BOOST_DESCRIBE_STRUCT(TransactionCommand, (), (acks, push, positions, kv, timers, positions_bytes_max))
+BOOST_DESCRIBE_STRUCT(TransactionCommand, (),
+                      (acks, push, positions, kv, timers, positions_bytes_max, drops_duplicates))
 
 struct TransactionOutcome {
   static constexpr std::size_t kOutcomeId = 10;

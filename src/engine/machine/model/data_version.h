@@ -63,6 +63,9 @@ inline constexpr std::uint32_t kColumnTreesVersion = 18;
 // From this data version on, nodes record and merge the histories of their Raft groups, and a membership says
 // which learners are to vote and which node ids have been used. An older node would not stop for a recovery.
 inline constexpr std::uint32_t kHistoriesVersion = 19;
+// The data version that adds PostgreSQL connectors, and transactions that drop duplicates. An older leader
+// would run no connector, while their replication slots grow.
+inline constexpr std::uint32_t kConnectorsVersion = 19;
 
 // The advice that is appended to every error about data that is older than kDataVersionMin.
 inline constexpr std::string_view kOldDataAdvice =

@@ -28,6 +28,7 @@ inline constexpr std::string_view kLocksNamespace = "queen-locks";
 inline constexpr std::string_view kGroupConfigNamespace = "queen-kafka";
 inline constexpr std::string_view kRestoreNamespace = "queen-restore";
 inline constexpr std::string_view kAccessNamespace = "_access";
+inline constexpr std::string_view kConnectorsNamespace = "_postgres";
 inline constexpr std::string_view kProxyMetaNamespace = "px.meta";
 inline constexpr std::string_view kProxyDirectoryNamespace = "px.directory";
 inline constexpr std::string_view kProxyChangesNamespace = "px.changes";
@@ -118,6 +119,14 @@ inline constexpr std::array kSystemNamespaces{
     // grants. Other writes are not exempt.
     SystemNamespace{.name = kAccessNamespace,
                     .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve}},
+    // The documents of the PostgreSQL connectors, and the positions of the sources. No client of any release
+    // can have written to a namespace of this spelling, so every document has passed the checks of its route.
+    // A write that adds no connector and no message is exempt from resource limits: a source that cannot
+    // store its position, or be deleted, fills the disk of its database. Such writes touch a few rows for
+    // each connector. A position has the key of the last copied row, which may be the name of a partition.
+    SystemNamespace{.name = kConnectorsNamespace,
+                    .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve},
+                    .on_erase = store::OnErase::reported},
     detail::in_reserved_tenant(kProxyMetaNamespace),       // this KV namespace has only two rows
     detail::in_reserved_tenant(kProxyDirectoryNamespace),  // has a KV row for each tenant, user and API key
     detail::in_reserved_tenant(kProxyChangesNamespace),    // this KV namespace has at most 256 rows

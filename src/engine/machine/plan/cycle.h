@@ -132,11 +132,12 @@ std::string entry_limit_error(std::string_view what, std::uint64_t bytes, std::u
 struct Rollback {
   std::string reason, error;
 };
+// What a message does to its command if its transaction id is already in the partition.
+enum class OnDuplicate : bool { roll_back, drop };
 // Plans the push within an all-or-nothing command, such as a transaction. Returns why the whole command must
-// be undone if the push is refused, a message is too large, or its transaction id is already in the
-// partition.
+// be undone if the push is refused, a message is too large, or a duplicate rolls it back.
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
-                                 PushOutcome& out);
+                                 OnDuplicate on_duplicate, PushOutcome& out);
 
 // Tells the sinks and the deduplication index that these partitions of one queue are about to be deleted.
 // Call it before emitting the effect that deletes them.

@@ -181,6 +181,33 @@ TEST_F(Transaction, RollsBackOnlyOnStoredDuplicate) {
   EXPECT_EQ(last_offset("q", "p"), 2);
 }
 
+TEST_F(Transaction, DropsAStoredDuplicateAndCommitsTheRestIfAsked) {
+  node.push("p", {"a"});
+  TransactionCommand command;
+  command.drops_duplicates = true;
+  command.kv.ops = {marker("m")};
+  command.push = pushes({batch_of("q", "p", {"b", "a", "c"})});
+
+  const auto out = run(command);
+  ASSERT_EQ(out.reason, "");
+  EXPECT_EQ(out.push.batches[0].items[1].status, PushItemOutcome::Status::duplicate);
+  EXPECT_EQ(last_offset("q", "p"), 2);
+  EXPECT_TRUE(out.kv.ops[0].applied);
+}
+
+// With the flag, this is all that keeps a retry from being stored.
+TEST_F(Transaction, ARequiredOperationStillRollsBackOneThatDropsDuplicates) {
+  TransactionCommand command;
+  command.drops_duplicates = true;
+  command.kv.ops = {marker("m")};
+  command.push = pushes({batch_of("q", "p", {"a"})});
+  ASSERT_EQ(run(command).reason, "");
+
+  command.push = pushes({batch_of("q", "p", {"a", "b"})});
+  EXPECT_NE(reason_of(command), "");
+  EXPECT_EQ(last_offset("q", "p"), 0);
+}
+
 // A rolled-back push must leave nothing in the deduplication index.
 TEST_F(Transaction, ForgetsTheIdsOfARolledBackPush) {
   std::vector<std::string> many;
