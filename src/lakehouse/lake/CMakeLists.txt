@@ -1,4 +1,5 @@
 queen_add_module(lake
+  announcement.cc
   columns.cc
   columns_json.cc
   connect_envelope.cc
@@ -39,6 +40,7 @@ target_compile_options(queen_lake PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp
 
 if(BUILD_TESTING)
   queen_add_unit_tests(lake
+    tests/announcement_test.cc
     tests/bounds_test.cc
     tests/columns_test.cc
     tests/declarations_test.cc

@@ -329,6 +329,13 @@ Columns with_some_fields(const Columns& tree, const Survey& survey, std::uint64_
   return tree;
 }
 
+// The announcement may add `leaves` leaves, and so may the schemas together.
+void adopt_known_types(Columns& tree, const Survey& survey, std::size_t leaves, Successors successors) {
+  if (const auto& announced = survey.announcement())
+    adopt_announced(tree, announced->payload, leaves, successors);
+  for (const Column& schema : survey.schemas()) adopt_schema(tree, schema, leaves, successors);
+}
+
 void fill_released_paths(Columns& tree) {
   if (tree.released.empty()) return;
   for (const ColumnPath& path : paths_of(tree))
@@ -402,15 +409,15 @@ bool promote_in(std::vector<Column>& fields, FunctionRef<bool(const Column&)> is
 Columns infer_columns(const Columns& current, const Survey& survey) {
   Columns start = next_tree(current);
   start.automatic = true;
+  const bool has_types = survey.announcement() || !survey.schemas().empty();
 
   // Ask for more and more values, and take less and less of the schemas, until the new fields fit. If no new
   // field is left and the tree is still too large, its new successors are the cause.
   for (const Successors successors : {Successors::yes, Successors::no}) {
     for (std::uint64_t values_min = 1;; values_min *= 2) {
       Columns next = start;
-      const std::size_t schema_leaves = survey.schemas().empty() ? 0 : 2 * kLeavesMax / values_min;
-      std::size_t leaves_left = schema_leaves;
-      for (const Column& schema : survey.schemas()) adopt_schema(next, schema, leaves_left, successors);
+      const std::size_t schema_leaves = has_types ? 2 * kLeavesMax / values_min : 0;
+      adopt_known_types(next, survey, schema_leaves, successors);
       Growth(next, {.values_min = values_min, .successors = successors})
           .grow_fields(next, survey.root(), Place());
       apply_overrides(next);

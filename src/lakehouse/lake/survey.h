@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "lake/announcement.h"
 #include "lake/columns.h"
 #include "lake/connect_envelope.h"
 #include "lake/value_kinds.h"
@@ -45,6 +46,9 @@ class Survey {
  public:
   enum class Part : bool { value, key };  // of a message
 
+  Survey() = default;
+  explicit Survey(std::optional<Announcement> announcement) : announcement_(std::move(announcement)) {}
+
   // `json` is untrusted. Only an object counts. Of one in Kafka Connect's envelope, the schema counts
   // instead.
   void add(BytesView json, Part part = Part::value);
@@ -53,6 +57,7 @@ class Survey {
   bool takes_schemas() const;
 
   const std::vector<Column>& schemas() const { return schemas_; }  // structs, in the order of their arrival
+  const std::optional<Announcement>& announcement() const { return announcement_; }
   const Shape& root() const { return root_; }
   std::uint64_t values() const { return values_; }  // at all paths together
   // Returns false if the payloads had too many paths, so that some were left out.
@@ -65,6 +70,7 @@ class Survey {
   Shape* part_of(std::unique_ptr<Shape>& part);
   bool take_path();
 
+  std::optional<Announcement> announcement_;
   Shape root_;
   std::uint64_t values_ = 0;
   std::size_t paths_ = 0;

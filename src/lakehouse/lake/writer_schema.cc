@@ -44,8 +44,15 @@ std::optional<Column> common_type(const Column& have, const Column& wanted) {
 
 class SchemaAdoption {
  public:
-  SchemaAdoption(Columns& tree, std::size_t& leaves_left, Successors successors)
-      : tree_(tree), leaves_left_(leaves_left), successors_(successors) {}
+  struct Rules {
+    std::size_t successors = 0;  // how many may be added
+    bool falls_back_to_text = false;
+  };
+  SchemaAdoption(Columns& tree, std::size_t& leaves_left, const Rules& rules)
+      : tree_(tree),
+        leaves_left_(leaves_left),
+        successors_left_(rules.successors),
+        falls_back_to_text_(rules.falls_back_to_text) {}
 
   // `depth` is that of the fields; the top-level ones have 1.
   void adopt_fields(std::vector<Column>& fields, std::span<const Column> wanted, int depth) {
@@ -160,7 +167,8 @@ class SchemaAdoption {
       successor->name = last.name;
       successor->replaces = last.replaces;
       give_new_ids(last = *std::move(successor), tree_);
-    } else if (successors_ == Successors::yes) {
+    } else if (successors_left_ > 0) {
+      --successors_left_;
       give_new_ids(*successor, tree_);
       add_successor(fields, first, *std::move(successor), depth == 1);
     }
@@ -169,6 +177,7 @@ class SchemaAdoption {
   // Changes `have` in place as far as that is possible. Returns what must replace it otherwise.
   std::optional<Column> adopt(Column& have, const Column& wanted, int depth) {
     if (!have.inferred || have.has_type_from(TypeSource::declaration)) return std::nullopt;
+    if (auto text = falls_back_to_text_ ? text_in_place_of(have, wanted) : std::nullopt) return text;
     if (have.is_leaf()) return wanted.is_leaf() ? adopt_leaf(have, wanted) : std::nullopt;
     if (have.type != wanted.type) return std::nullopt;
     if (have.type == ColumnType::structure) {
@@ -181,6 +190,16 @@ class SchemaAdoption {
     Column copy = have;
     copy.fields.back() = *std::move(contents);
     return copy;
+  }
+
+  // Returns a column of text if no other type holds the values of both. One that was inferred may belong to
+  // another producer, and keeps its type.
+  static std::optional<Column> text_in_place_of(const Column& have, const Column& wanted) {
+    const bool are_leaves = have.is_leaf() && wanted.is_leaf();
+    const bool agree = are_leaves ? common_type(have, wanted).has_value() : have.type == wanted.type;
+    if (agree || have.type == ColumnType::json || !have.has_type_from(TypeSource::schema))
+      return std::nullopt;
+    return schema_union(have, wanted);
   }
 
   static std::optional<Column> adopt_leaf(Column& have, const Column& wanted) {
@@ -224,7 +243,8 @@ class SchemaAdoption {
 
   Columns& tree_;
   std::size_t& leaves_left_;
-  const Successors successors_;
+  std::size_t successors_left_;
+  const bool falls_back_to_text_;
 };
 
 }  // namespace
@@ -297,7 +317,20 @@ Column schema_union(Column one, const Column& other) {
 }
 
 void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors) {
-  SchemaAdoption(tree, leaves_left, successors).adopt_fields(tree, schema.fields, 1);
+  SchemaAdoption(tree, leaves_left, {.successors = successors == Successors::yes ? SIZE_MAX : 0})
+      .adopt_fields(tree, schema.fields, 1);
+}
+
+void adopt_announced(Columns& tree, const Column& payload, std::size_t leaves_max, Successors successors) {
+  std::size_t waiting = 0;
+  each_column(tree, [&waiting](const Column& column) { waiting += column.replaces != 0 ? 1 : 0; });
+  const bool may_add = successors == Successors::yes && waiting < kSuccessorsMax;
+
+  // The announcement is there in every window, so what finds no room now is taken once there is some.
+  std::size_t leaves_left = std::min(leaves_max, kLeavesMax - std::min(kLeavesMax, count_leaves(tree)));
+  SchemaAdoption(tree, leaves_left,
+                 {.successors = may_add ? kSuccessorsMax - waiting : 0, .falls_back_to_text = true})
+      .adopt_fields(tree, payload.fields, 1);
 }
 
 }  // namespace queen::lake

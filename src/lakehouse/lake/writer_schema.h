@@ -37,4 +37,9 @@ Column schema_union(Column one, const Column& other);
 enum class Successors : bool { no, yes };
 void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors);
 
+// Like adopt_schema(), for announced types (announcement.h), within the room that the tree has left. They
+// follow a table whose columns can change to any type. So where no type of its own holds both a column's
+// values and the announced ones, the column gains a successor of the type `string`, or else `json`.
+void adopt_announced(Columns& tree, const Column& payload, std::size_t leaves_max, Successors successors);
+
 }  // namespace queen::lake

@@ -8,6 +8,7 @@
 #include "base/strings.h"
 #include "broker/cluster_service.h"
 #include "broker/pipeline/submit.h"
+#include "machine/model/announced_types.h"
 #include "machine/model/compaction.h"
 #include "machine/model/sink_keys.h"
 #include "machine/model/system_namespaces.h"
@@ -215,6 +216,19 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     for (const auto& [pid, base] : machine::bases_of(view, *queue))
       records += static_cast<std::uint64_t>(base.blocks.records);
     return records;
+  }
+
+  std::vector<std::string> announced_types(const std::string& queue) const override {
+    constexpr std::uint32_t kRowsMax = 1'000;
+    const query::KvListQuery query{.ns = std::string(machine::kConnectorsNamespace),
+                                   .prefix = machine::announced_types_prefix(queue),
+                                   .after = "",
+                                   .limit = kRowsMax};
+    auto listed = query::KvReads(broker_.queries().state()).list(tenant_, query, 0);
+
+    std::vector<std::string> documents;
+    for (auto& found : listed.rows) documents.push_back(std::move(found.row.value));
+    return documents;
   }
 
   std::optional<std::string> why_no_decoding() const override {

@@ -44,10 +44,11 @@ inline std::string text_of(std::span<const Column> columns) {
 }
 
 // Returns the `_misfits` of a row.
-inline std::vector<std::string> misfits_of(const Columns& columns, const std::string& payload) {
+inline std::vector<std::string> misfits_of(const Columns& columns, const std::string& payload,
+                                           BytesView key = {}) {
   Extractor extractor(columns);
   std::vector<LeafCell> row;
-  extractor.extract(payload, row);
+  extractor.extract(payload, row, key);
 
   std::vector<std::string> paths;
   for (const LeafCell& cell : row)

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/text.h"
+#include "lake/announcement.h"
 #include "lake/typed/conversion.h"
 #include "lake/typed/tree_edits.h"
 
@@ -28,8 +29,10 @@ Extractor::Extractor(Columns columns, std::uint32_t first_leaf)
 
   ++end_leaf_;
   misfits_.push_back(0);
-  for (std::size_t i = 0; i < columns_.size(); ++i)
+  for (std::size_t i = 0; i < columns_.size(); ++i) {
     if (columns_[i].pointer == kKeyPointer) key_fields_.push_back(i);
+    if (columns_[i].inferred && columns_[i].inferred->tag == kKeyCopyTag) key_copy_ = i;
+  }
   expects_key_ = columns_.automatic && std::ranges::count(columns_.overrides.ignored, kKeyPointer) == 0;
 }
 
@@ -138,6 +141,8 @@ bool Extractor::find_top_values(BytesView payload) {
 }
 
 void Extractor::find_key(BytesView key) {
+  if (key_fields_.empty() && key_copy_ && top_values_[*key_copy_].text == key) return;
+
   JsonValue value;
   const bool is_text = is_utf8(key);
   JsonScanner scanner(is_text && key_envelope_.open(key) ? key_envelope_.content() : key);

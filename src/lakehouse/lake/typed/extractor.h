@@ -107,6 +107,8 @@ class Extractor {
   std::vector<std::uint64_t> misfits_;
   // The positions of the column for the message's key, and of its successors.
   std::vector<std::size_t> key_fields_;
+  // The position of the column that may have a copy of the message's key; see Announcement::key_in_payload.
+  std::optional<std::size_t> key_copy_;
   bool expects_key_ = false;  // a key without a column is a misfit
   ConnectEnvelope value_envelope_, key_envelope_;
 

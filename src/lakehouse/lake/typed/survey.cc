@@ -62,6 +62,8 @@ Shape Shape::all_members() const {
 }
 
 void Survey::add(BytesView json, Part part) {
+  if (part == Part::key && announcement_ && announcement_->key_in_payload) return;
+
   JsonScanner scanner(json);
   if (json.size() > kParsedPayloadBytesMax || scanner.peek() != '{' || !is_utf8(json)) return;
 

@@ -60,8 +60,11 @@ Task<WindowColumns> read_declared_columns(QueueContext& context, Lease& lease, c
 Task<WindowColumns> infer_window_columns(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                          const lake::Columns& declared, const ValueDecoder* decoder,
                                          const SchemaBytes& schema_bytes) {
+  // The window's records come from this node's applied state, and a producer commits its announcement no
+  // later than the records that it describes. So the same state has it by now.
+  const std::vector<std::string> announcements = context.sink.calls.announced_types(context.queue);
   const auto infer = [&] {
-    return Result<lake::Columns>(lake::infer_columns(declared, survey_of(plan, decoder)));
+    return Result<lake::Columns>(lake::infer_columns(declared, survey_of(plan, decoder, announcements)));
   };
   auto inferred = co_await on_builder(context.sink, infer);
   if (!inferred) co_return tl::unexpected(RunStop{QueueState::failed, inferred.error().what});

@@ -32,8 +32,8 @@ using SchemaBytes = std::function<std::size_t()>;  // returns the size of the ta
 Task<WindowColumns> read_declared_columns(QueueContext& context, Lease& lease, const Committed& pointer,
                                           const SchemaBytes& schema_bytes);
 
-// Returns `declared`, which are automatic, with the columns that the window's records need. New ones wait
-// while the table's schemas or the tenant's trees are too large.
+// Returns `declared`, which are automatic, with the columns that are announced for the queue and those that
+// the window's records need. New ones wait while the table's schemas or the tenant's trees are too large.
 Task<WindowColumns> infer_window_columns(QueueContext& context, Lease& lease, const WindowPlan& plan,
                                          const lake::Columns& declared, const ValueDecoder* decoder,
                                          const SchemaBytes& schema_bytes);

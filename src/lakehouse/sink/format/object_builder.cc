@@ -43,8 +43,8 @@ void widen(Manifest& manifest, std::int64_t ts) {
 }
 
 lake::Survey survey_partitions(const WindowPlan& plan, std::span<const PlannedPartition> partitions,
-                               const ValueDecoder* decoder) {
-  lake::Survey survey;
+                               const ValueDecoder* decoder, std::span<const std::string> announcements = {}) {
+  lake::Survey survey(lake::parse_announcements(announcements));
   std::optional<SchemaSurvey> schemas;
   if (decoder != nullptr) schemas.emplace(*decoder, survey);
 
@@ -84,8 +84,9 @@ bool needs_message_columns(const WindowPlan& plan) {
   return false;
 }
 
-lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder) {
-  return survey_partitions(plan, plan.partitions, decoder);
+lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
+                       std::span<const std::string> announcements) {
+  return survey_partitions(plan, plan.partitions, decoder, announcements);
 }
 
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,

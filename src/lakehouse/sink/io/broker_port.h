@@ -171,6 +171,9 @@ class BrokerPort {
   // Returns, without blocking, how many records of a compacted Kafka topic the log cleaner has moved out of
   // the ordinary log, so that a sink's reads do not find them.
   virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }
+  // Returns, without blocking, the types that producers have announced for the queue's payloads
+  // (lake/announcement.h), from the applied state: at most 1,000 documents, and about 4 MiB.
+  virtual std::vector<std::string> announced_types(const std::string& /*queue*/) const { return {}; }
   // Returns, without blocking, why the cluster's data version is too old for storing values that were decoded
   // with a schema registry; nullopt if it is new enough.
   virtual std::optional<std::string> why_no_decoding() const { return std::nullopt; }

@@ -39,6 +39,9 @@ class BrokerCalls {
   Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
+  std::vector<std::string> announced_types(const std::string& queue) const {
+    return port_.announced_types(queue);
+  }
   std::optional<std::string> why_no_decoding() const { return port_.why_no_decoding(); }
   std::optional<std::string> why_no_trees() const { return port_.why_no_trees(); }
   bool reads_gzip_metadata() const { return port_.reads_gzip_metadata(); }
