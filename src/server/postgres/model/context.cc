@@ -1,0 +1,40 @@
+#include "postgres/model/context.h"
+
+#include "broker/pipeline/submit.h"
+
+namespace queen::postgres {
+
+void Context::enter(Phase phase) {
+  if (status.phase == phase) return;
+
+  status.phase = phase;
+  status.since_us = clock().wall_us();
+  status.error.reset();
+  log.info("phase", {{"phase", boost::describe::enum_to_string(phase, "")}});
+}
+
+void Context::report(ConnectorError error) {
+  ++status.errors;
+
+  // Only the code is compared, because a message may have figures that change with every attempt.
+  if (!status.error || status.error->code != error.code) {
+    log.warn("connector_error", {{"code", name_of(error.code)}, {"message", error.message}});
+    status.since_us = clock().wall_us();
+  }
+  status.phase = error.code == Code::slot_in_use ? Phase::waiting_for_slot : Phase::error;
+  status.error = std::move(error);
+}
+
+Task<void> Context::pause(std::int64_t us) const {
+  Signal stopped(executor);
+  const std::stop_callback on_stop(stop, [&stopped] { stopped.set(); });
+  co_await stopped.wait_for(us);
+}
+
+Task<RequestResult<machine::Outcome>> Context::submit(machine::Command command) const {
+  auto outcome = co_await return_to(executor, broker.writes().submit(std::move(command)));
+  if (auto failure = broker::failure_of(outcome)) co_return *std::move(failure);
+  co_return outcome;
+}
+
+}  // namespace queen::postgres

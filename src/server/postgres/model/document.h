@@ -1,0 +1,97 @@
+// What an operator says about a connector. docs/reference/connectors.md describes each field.
+//
+// These structs are valid and complete: defaults that depend on the connector's name are filled in.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <variant>
+#include <vector>
+
+namespace queen::postgres {
+
+enum class SslMode : std::uint8_t { disable, prefer, require, verify_full };
+
+struct ConnectionSettings {
+  std::string host;
+  std::uint16_t port = 5432;
+  std::string database, user;
+  std::string password;  // in clear; empty for none
+  SslMode ssl_mode = SslMode::prefer;
+  std::string ssl_root_cert;  // PEM; empty for the authorities of the system
+  std::int64_t connect_timeout_ms = 10'000;
+};
+
+// The two parts are as the catalog has them: without quotes, and already folded to lower case if need be.
+struct TableName {
+  std::string schema, name;
+
+  std::string text() const { return schema + '.' + name; }
+  bool operator==(const TableName&) const = default;
+};
+
+// Which partition gets the events of a row.
+struct PartitionBy {
+  enum class Kind : std::uint8_t { key, columns, single, hash };
+  Kind kind = Kind::key;
+  std::vector<std::string> columns = {};  // for Kind::columns
+  std::int32_t partitions = 0;            // for Kind::hash
+};
+
+struct SourceTable {
+  TableName table;
+  std::string queue;
+  PartitionBy partition_by = {};
+  bool outbox = false;  // each inserted row is a message; `partition_by` is then unused
+};
+
+enum class SnapshotMode : std::uint8_t { initial, never };
+enum class OnTruncate : std::uint8_t { skip, emit };
+
+struct SourceSettings {
+  std::vector<SourceTable> tables;  // each table at most once
+  std::string slot, publication;    // both match [a-z0-9_]{1,63}
+  bool manage_publication = true;
+  SnapshotMode snapshot = SnapshotMode::initial;
+  std::uint32_t snapshot_chunk_rows = 2'000;
+  std::uint32_t max_bundle_messages = 1'000;
+  std::uint64_t max_bundle_bytes = 4 << 20;
+  std::int64_t linger_ms = 20;
+  std::int64_t heartbeat_seconds = 10;
+  OnTruncate on_truncate = OnTruncate::skip;
+};
+
+enum class SinkMode : std::uint8_t { append, upsert, cdc, sql };
+
+// The columns that get the properties of a message. Empty = not written.
+struct MetadataColumns {
+  std::string partition, partition_id, offset, transaction_id, created_at, payload;
+};
+
+struct SinkSettings {
+  std::string queue;
+  TableName table;  // empty in the mode `sql`
+  SinkMode mode = SinkMode::append;
+  std::string consumer_group;
+  bool starts_at_oldest = true;  // subscriptionMode `all`; otherwise `new`
+  std::vector<std::string> key;  // empty = the primary key
+  std::string statement;
+  std::vector<std::string> params;
+  std::uint32_t batch = 500;
+  std::uint32_t workers = 1;
+  std::int32_t lease_seconds = 60;
+  std::uint32_t max_attempts = 3;
+  TableName progress_table{.schema = "queen", .name = "sink_progress"};
+  bool create_progress_table = true;
+  MetadataColumns metadata = {};
+};
+
+struct Document {
+  bool enabled = true;
+  ConnectionSettings connection;
+  std::variant<SourceSettings, SinkSettings> settings;
+  std::uint64_t resyncs = 0;  // how often a resync has been requested
+};
+
+}  // namespace queen::postgres

@@ -1,0 +1,614 @@
+#include "postgres/model/document_json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <boost/url/parse.hpp>
+#include <map>
+#include <set>
+
+#include "base/text.h"
+#include "postgres/pq/connection.h"
+#include "postgres/sink/sink.h"
+#include "request/names.h"
+
+namespace queen::postgres {
+namespace {
+
+static_assert(wire::shapes::find_rule(ConnectorSink::kFields, "batch")->max == kSinkBatchMax);
+static_assert(wire::shapes::find_rule(ConnectorSink::kFields, "workers")->max == kSinkWorkersMax);
+
+constexpr std::size_t kDocumentBytesMax = 256 << 10;
+// A request may be indented, and may have the status that GET has returned.
+constexpr std::size_t kDocumentBodyBytesMax = 4 * kDocumentBytesMax;
+constexpr std::size_t kKeyColumnsMax = 32;  // as in an index of PostgreSQL
+
+// Indexed by SslMode.
+constexpr std::array<std::string_view, 4> kSslModeNames{"disable", "prefer", "require", "verify-full"};
+
+using DocumentFault = std::optional<RequestError>;
+
+template <class... Args>
+RequestError invalid_document(fmt::format_string<Args...> text, Args&&... args) {
+  return {ErrorCode::invalid_connector, fmt::format(text, std::forward<Args>(args)...)};
+}
+
+// Reading. wire::read() skips unknown fields, and its errors name only the innermost one. So each object is
+// read by itself, from the innermost outwards, by a function that knows its path.
+
+DocumentFault read_strictly(const JsonValue& json, const wire::Shape& shape, void* out,
+                            const std::string& path);
+
+DocumentFault read_object_strictly(const JsonValue& json, const wire::Shape& shape, void* out,
+                                   const std::string& path) {
+  const std::string prefix = path.empty() ? "" : path + '.';
+  const auto fields = JsonFields::of(json);
+  if (!fields)
+    return invalid_document("{} has a field whose name is not text", path.empty() ? "the body" : path);
+
+  for (const std::string_view name : fields->names()) {
+    const auto known = std::ranges::find(shape.fields, name, &wire::Field::name);
+    if (known == shape.fields.end())
+      return invalid_document("{} is not a known field; see docs/reference/connectors.md",
+                              request::quoted_excerpt(prefix + std::string(name)));
+  }
+
+  for (const wire::Field& field : shape.fields) {
+    const JsonValue* value = fields->find_set(field.name);
+    if (value == nullptr) continue;
+    if (auto fault = read_strictly(*value, *field.shape, field.in(out), prefix + std::string(field.name)))
+      return fault;
+  }
+
+  auto error = wire::read(json, shape, out, path);
+  if (!error) return std::nullopt;
+  if (const std::size_t at = error->error.find(error->field); at != std::string::npos)
+    error->error.insert(at, prefix);
+  return invalid_document("{}", error->error);
+}
+
+DocumentFault read_array_strictly(const JsonValue& json, const wire::Shape& shape, void* out,
+                                  const std::string& path) {
+  const wire::Shape& element = *shape.children[0];
+  JsonScanner scanner(json.text);
+  scanner.enter_array();
+
+  JsonValue value;
+  for (std::size_t index = 0; scanner.next_element() && scanner.value(value); ++index) {
+    shape.clear(out);  // the enclosing object reads the list again, once it has checked its length
+    if (auto fault = read_strictly(value, element, shape.add(out, 0, {}), fmt::format("{}[{}]", path, index)))
+      return fault;
+  }
+  return std::nullopt;
+}
+
+// A value of the wrong type is left to the enclosing object.
+DocumentFault read_strictly(const JsonValue& json, const wire::Shape& shape, void* out,
+                            const std::string& path) {
+  if (shape.kind == wire::Kind::omitted)
+    return read_strictly(json, *shape.children[0], shape.add(out, 0, {}), path);
+
+  if (shape.kind == wire::Kind::variant) {
+    for (std::size_t index = 0; index < shape.children.size(); ++index)
+      if (shape.children[index]->json == json.kind)
+        return read_strictly(json, *shape.children[index], shape.add(out, index, {}), path);
+  }
+  if (shape.json != json.kind) return std::nullopt;
+
+  if (shape.kind == wire::Kind::object) return read_object_strictly(json, shape, out, path);
+  if (shape.kind == wire::Kind::array) return read_array_strictly(json, shape, out, path);
+
+  // libpq would end the text there.
+  if (string_of(json).value_or("").find('\0') != std::string::npos)
+    return invalid_document("{} must not have a NUL character", path);
+  return std::nullopt;
+}
+
+// Names.
+
+bool fits_identifier(std::string_view name) {
+  return !name.empty() && std::ssize(name) <= kIdentifierBytesMax;
+}
+
+bool is_lower_or_digit(char c) {
+  return (c >= 'a' && c <= 'z') || is_digit(c);
+}
+
+// Returns whether SQL reads `name` as it is without quotes. Key words do not matter here.
+bool is_plain_identifier(std::string_view name) {
+  const auto is_plain = [](char c) {
+    return is_lower_or_digit(c) || c == '_' || c == '$' || static_cast<unsigned char>(c) >= 0x80;
+  };
+  return !name.empty() && !is_digit(name[0]) && name[0] != '$' && std::ranges::all_of(name, is_plain);
+}
+
+// Removes one identifier from the start of `text`.
+std::optional<std::string> take_identifier(std::string_view& text) {
+  if (!text.starts_with('"')) {
+    std::string name = lower_ascii(text.substr(0, text.find('.')));
+    text.remove_prefix(name.size());
+    return is_plain_identifier(name) ? std::optional(std::move(name)) : std::nullopt;
+  }
+
+  // Two quotes in a row stand for one, so the name is a sequence of quoted pieces.
+  std::string name;
+  while (true) {
+    const std::size_t end = text.find('"', 1);
+    if (end == std::string_view::npos) return std::nullopt;
+    name += text.substr(1, end - 1);
+    text.remove_prefix(end + 1);
+    if (!text.starts_with('"')) return name;
+    name += '"';
+  }
+}
+
+std::string identifier_text(const std::string& name) {
+  return is_plain_identifier(name) ? name : quote_identifier(name);
+}
+
+RequestResult<TableName> table_from_json(std::string_view text, std::string_view path) {
+  if (auto table = parse_table_name(text)) return *std::move(table);
+  return invalid_document(
+      "{} must be name or schema.name, each of 1 to {} bytes; put a part in double quotes if it has capitals "
+      "or other characters than letters, digits and _",
+      path, kIdentifierBytesMax);
+}
+
+DocumentFault check_column_list(const std::vector<std::string>& columns, std::string_view path) {
+  if (columns.empty() || columns.size() > kKeyColumnsMax)
+    return invalid_document("{} must have 1 to {} columns", path, kKeyColumnsMax);
+  if (!std::ranges::all_of(columns, fits_identifier))
+    return invalid_document("each column of {} must have 1 to {} bytes", path, kIdentifierBytesMax);
+  if (std::set(columns.begin(), columns.end()).size() != columns.size())
+    return invalid_document("{} has a column twice", path);
+  return std::nullopt;
+}
+
+// The connection.
+
+// The errors quote nothing: if a password is not percent-encoded, parts of it can be anywhere in the URL.
+RequestResult<ConnectorConnection> expand_url(ConnectorConnection json) {
+  if (json.host || json.port || json.database || json.user)
+    return invalid_document("connection.url cannot be combined with host, port, database or user");
+
+  const auto url = boost::urls::parse_uri(*json.url);
+  const bool is_postgres = url && (url->scheme() == "postgres" || url->scheme() == "postgresql");
+  if (!is_postgres || url->has_fragment() || url->segments().size() != 1)
+    return invalid_document(
+        "connection.url must be postgres://user:password@host:port/database, with percent-encoding for "
+        "special characters");
+
+  json.host = url->host_address();
+  json.database = url->segments().front();
+  json.user = url->user();
+  if (url->has_port()) json.port = url->port_number();  // 0 if it is out of range
+  if (url->has_password() && !json.password) json.password = url->password();
+
+  for (const auto& parameter : url->params()) {
+    const auto mode = parameter.key == "sslmode" ? SslModeName::parse(parameter.value) : std::nullopt;
+    if (!mode)
+      return invalid_document("connection.url may have only the parameter sslmode, which must be {}",
+                              SslModeName::kExpected);
+    if (!json.ssl_mode) json.ssl_mode = SslModeName{*mode};
+  }
+  json.url.reset();
+
+  // The parts must be within the limits of the fields that they stand for.
+  const std::string text = wire::to_json(json);
+  if (!is_utf8(text)) return invalid_document("connection.url must decode to UTF-8");
+  const JsonValue object{.kind = JsonKind::object, .text = text};
+  if (auto fault = read_strictly(object, wire::kShape<ConnectorConnection, wire::Use::read>, &json, ""))
+    return invalid_document("connection.url: {}", fault->error);
+  return json;
+}
+
+RequestResult<ConnectionSettings> connection_from_json(const ConnectorConnection& json) {
+  for (const auto& [name, value] :
+       {std::pair{"host", &json.host}, {"database", &json.database}, {"user", &json.user}})
+    if (!value->has_value()) return invalid_document("connection.{} is required, unless url is set", name);
+
+  ConnectionSettings out{.host = *json.host,
+                         .port = static_cast<std::uint16_t>(json.port.value_or(ConnectionSettings().port)),
+                         .database = *json.database,
+                         .user = *json.user,
+                         .password = json.password.value_or(""),
+                         .ssl_mode = json.ssl_mode.value_or(SslModeName()).mode,
+                         .ssl_root_cert = json.ssl_root_cert.value_or(""),
+                         .connect_timeout_ms = json.connect_timeout_ms};
+  if (out.ssl_root_cert.empty()) return out;
+
+  if (out.ssl_mode != SslMode::verify_full)
+    return invalid_document("connection.sslRootCert is used only if sslMode is verify-full");
+  // GET returns this text, so it must have no secret.
+  if (out.ssl_root_cert.find("-----BEGIN CERTIFICATE-----") == std::string::npos ||
+      out.ssl_root_cert.find("PRIVATE KEY-----") != std::string::npos)
+    return invalid_document("connection.sslRootCert must be the PEM text of certificates, without a key");
+  return out;
+}
+
+ConnectorConnection connection_to_json(const ConnectionSettings& connection) {
+  ConnectorConnection out{.host = connection.host,
+                          .port = connection.port,
+                          .database = connection.database,
+                          .user = connection.user,
+                          .ssl_mode = SslModeName{connection.ssl_mode},
+                          .connect_timeout_ms = connection.connect_timeout_ms};
+  if (!connection.ssl_root_cert.empty()) out.ssl_root_cert = connection.ssl_root_cert;
+  return out;
+}
+
+// Sources.
+
+RequestResult<PartitionBy> layout_from_json(const ConnectorTable::Layout& json, const std::string& path) {
+  using enum PartitionBy::Kind;
+  if (const auto* hashed = std::get_if<HashedPartitions>(&json))
+    return PartitionBy{.kind = hash, .partitions = hashed->hash};
+
+  if (const auto* names = std::get_if<std::vector<std::string>>(&json)) {
+    if (auto fault = check_column_list(*names, path)) return *std::move(fault);
+    return PartitionBy{.kind = columns, .columns = *names};
+  }
+
+  const auto& word = std::get<std::string>(json);
+  if (word != "key" && word != "single")
+    return invalid_document("{} must be {}", path, ConnectorTable::kLayouts);
+  return PartitionBy{.kind = word == "key" ? key : single};
+}
+
+ConnectorTable::Layout layout_to_json(const PartitionBy& layout) {
+  using enum PartitionBy::Kind;
+  if (layout.kind == hash) return HashedPartitions{layout.partitions};
+  if (layout.kind == columns) return layout.columns;
+  return std::string(layout.kind == key ? "key" : "single");
+}
+
+RequestResult<SourceTable> source_table_from_json(const ConnectorTable& json, const std::string& path) {
+  auto table = table_from_json(json.table, path + ".table");
+  if (!table) return std::move(table).error();
+  SourceTable out{.table = *std::move(table), .queue = json.queue, .outbox = json.outbox.value_or(false)};
+
+  if (json.partition_by) {
+    if (out.outbox)
+      return invalid_document("{}.partitionBy cannot be set for an outbox, whose rows name their partition",
+                              path);
+    auto layout = layout_from_json(*json.partition_by, path + ".partitionBy");
+    if (!layout) return std::move(layout).error();
+    out.partition_by = *std::move(layout);
+  }
+
+  // A partition is named after a key of up to this length. The ids of all tenants have one length.
+  constexpr std::size_t kPartitionBytes = 128;
+  constexpr std::size_t kQueueBytesMax = request::kNameBudgetBytes - kDefaultTenant.size() - kPartitionBytes;
+  if (out.queue.size() > kQueueBytesMax)
+    return invalid_document("{}.queue must have at most {} bytes", path, kQueueBytesMax);
+  if (out.partition_by.kind == PartitionBy::Kind::hash && !machine::is_topic_name(out.queue))
+    return invalid_document(
+        "{}.queue must be the name of a topic, because partitionBy is a hash: at most 249 letters, digits, "
+        "dots, underscores and hyphens",
+        path);
+  return out;
+}
+
+DocumentFault check_tables_agree(const SourceSettings& source) {
+  using enum PartitionBy::Kind;
+  std::set<std::pair<std::string_view, std::string_view>> names;
+  std::map<std::string_view, std::int32_t> hash_counts;  // by queue
+
+  for (std::size_t index = 0; index < source.tables.size(); ++index) {
+    const SourceTable& table = source.tables[index];
+    const PartitionBy& layout = table.partition_by;
+    if (!names.emplace(table.table.schema, table.table.name).second)
+      return invalid_document("source.tables[{}].table is already in the list", index);
+
+    if (layout.kind == hash &&
+        hash_counts.emplace(table.queue, layout.partitions).first->second != layout.partitions)
+      return invalid_document(
+          "source.tables[{}].partitionBy.hash must be {}, as for the other tables of its queue", index,
+          hash_counts[table.queue]);
+
+    if (source.on_truncate == OnTruncate::emit && !table.outbox && layout.kind != single)
+      return invalid_document(
+          R"(source.onTruncate can be emit only if source.tables[{}].partitionBy is "single", because an event )"
+          "is in order only within its partition",
+          index);
+  }
+  return std::nullopt;
+}
+
+RequestResult<SourceSettings> source_from_json(std::string_view name, const ConnectorSource& json) {
+  std::string own_name = fmt::format("queen_{}", name);
+  std::ranges::replace(own_name, '-', '_');
+  SourceSettings out{.tables = {},
+                     .slot = json.slot.value_or(own_name),
+                     .publication = json.publication.value_or(own_name),
+                     .manage_publication = json.manage_publication,
+                     .snapshot = json.snapshot,
+                     .snapshot_chunk_rows = json.snapshot_chunk_rows,
+                     .max_bundle_messages = json.max_bundle_messages,
+                     .max_bundle_bytes = json.max_bundle_bytes,
+                     .linger_ms = json.linger_ms,
+                     .heartbeat_seconds = json.heartbeat_seconds,
+                     .on_truncate = json.on_truncate};
+
+  const auto is_slot_character = [](char c) { return is_lower_or_digit(c) || c == '_'; };
+  for (const auto& [field, value] : {std::pair{"slot", &out.slot}, {"publication", &out.publication}})
+    if (!fits_identifier(*value) || !std::ranges::all_of(*value, is_slot_character))
+      return invalid_document("source.{} must have 1 to {} lower-case letters, digits and underscores", field,
+                              kIdentifierBytesMax);
+
+  for (const ConnectorTable& one : json.tables) {
+    auto table = source_table_from_json(one, fmt::format("source.tables[{}]", out.tables.size()));
+    if (!table) return std::move(table).error();
+    out.tables.push_back(*std::move(table));
+  }
+  if (auto fault = check_tables_agree(out)) return *std::move(fault);
+  return out;
+}
+
+ConnectorSource source_to_json(const SourceSettings& source) {
+  ConnectorSource out{.tables = {},
+                      .slot = source.slot,
+                      .publication = source.publication,
+                      .manage_publication = source.manage_publication,
+                      .snapshot = source.snapshot,
+                      .snapshot_chunk_rows = source.snapshot_chunk_rows,
+                      .max_bundle_messages = source.max_bundle_messages,
+                      .max_bundle_bytes = source.max_bundle_bytes,
+                      .linger_ms = source.linger_ms,
+                      .heartbeat_seconds = source.heartbeat_seconds,
+                      .on_truncate = source.on_truncate};
+
+  for (const SourceTable& table : source.tables) {
+    ConnectorTable& one =
+        out.tables.emplace_back(ConnectorTable{.table = table_name_text(table.table), .queue = table.queue});
+    if (table.outbox)
+      one.outbox = true;
+    else
+      one.partition_by = layout_to_json(table.partition_by);
+  }
+  return out;
+}
+
+// Sinks.
+
+struct MetadataField {
+  std::string_view name;
+  wire::Omitted<std::string> ConnectorMetadata::* json;
+  std::string MetadataColumns::* column;
+};
+constexpr std::array<MetadataField, 6> kMetadataFields{{
+    {"partition", &ConnectorMetadata::partition, &MetadataColumns::partition},
+    {"partitionId", &ConnectorMetadata::partition_id, &MetadataColumns::partition_id},
+    {"offset", &ConnectorMetadata::offset, &MetadataColumns::offset},
+    {"transactionId", &ConnectorMetadata::transaction_id, &MetadataColumns::transaction_id},
+    {"createdAt", &ConnectorMetadata::created_at, &MetadataColumns::created_at},
+    {"payload", &ConnectorMetadata::payload, &MetadataColumns::payload},
+}};
+
+RequestResult<MetadataColumns> metadata_from_json(const ConnectorMetadata& json) {
+  MetadataColumns out;
+  std::set<std::string_view> taken;
+  for (const MetadataField& field : kMetadataFields) {
+    const auto& column = json.*field.json;
+    if (!column) continue;
+
+    if (!fits_identifier(*column))
+      return invalid_document("sink.metadata.{} must have 1 to {} bytes", field.name, kIdentifierBytesMax);
+    if (!taken.insert(*column).second)
+      return invalid_document("sink.metadata.{} names the same column as another property", field.name);
+    out.*field.column = *column;
+  }
+  return out;
+}
+
+DocumentFault check_fields_of_mode(const ConnectorSink& json) {
+  const std::string_view mode = boost::describe::enum_to_string(json.mode, "");
+  const bool is_sql = json.mode == SinkMode::sql;
+  const bool finds_rows = json.mode == SinkMode::upsert || json.mode == SinkMode::cdc;
+
+  for (const auto& [field, is_unused] : {std::pair{"table", json.table && is_sql},
+                                         {"metadata", json.metadata && is_sql},
+                                         {"key", json.key && !finds_rows},
+                                         {"statement", json.statement && !is_sql},
+                                         {"params", json.params && !is_sql}})
+    if (is_unused) return invalid_document("sink.{} has no effect in the mode {}; remove it", field, mode);
+
+  if (is_sql ? !json.statement : !json.table)
+    return invalid_document("sink.{} is required in the mode {}", is_sql ? "statement" : "table", mode);
+  return std::nullopt;
+}
+
+DocumentFault check_sink_settings(const SinkSettings& sink) {
+  if (sink.consumer_group == machine::kQueueMode)
+    return invalid_document("sink.consumerGroup must not be {}", machine::kQueueMode);
+  if (!request::names_fit(kDefaultTenant, sink.queue, request::kDefaultPartition, sink.consumer_group))
+    return invalid_document("sink.queue and sink.consumerGroup must have at most {} bytes together",
+                            request::kNameBudgetBytes - kDefaultTenant.size());
+  if (sink.table == sink.progress_table)
+    return invalid_document("sink.progressTable must differ from sink.table");
+
+  for (std::size_t index = 0; index < sink.params.size(); ++index)
+    if (!parse_param(sink.params[index]))
+      return invalid_document("sink.params[{}] must be {}", index, kParamForms);
+  return std::nullopt;
+}
+
+RequestResult<SinkSettings> sink_from_json(std::string_view name, const ConnectorSink& json) {
+  if (auto fault = check_fields_of_mode(json)) return *std::move(fault);
+  if (auto fault = json.key ? check_column_list(*json.key, "sink.key") : std::nullopt)
+    return *std::move(fault);
+
+  RequestResult<TableName> table = TableName();
+  if (json.table) table = table_from_json(*json.table, "sink.table");
+  if (!table) return std::move(table).error();
+
+  RequestResult<TableName> progress_table = SinkSettings().progress_table;
+  if (json.progress_table) progress_table = table_from_json(*json.progress_table, "sink.progressTable");
+  if (!progress_table) return std::move(progress_table).error();
+
+  auto metadata = metadata_from_json(json.metadata.value_or(ConnectorMetadata()));
+  if (!metadata) return std::move(metadata).error();
+
+  SinkSettings out{.queue = json.queue,
+                   .table = *std::move(table),
+                   .mode = json.mode,
+                   .consumer_group = json.consumer_group.value_or(fmt::format("pg-{}", name)),
+                   .starts_at_oldest = json.subscription_mode == SinkSubscription::all,
+                   .key = json.key.value_or(std::vector<std::string>()),
+                   .statement = json.statement.value_or(""),
+                   .params = json.params.value_or(std::vector<std::string>()),
+                   .batch = json.batch,
+                   .workers = json.workers,
+                   .lease_seconds = json.lease_seconds,
+                   .max_attempts = json.max_attempts,
+                   .progress_table = *std::move(progress_table),
+                   .create_progress_table = json.create_progress_table,
+                   .metadata = *std::move(metadata)};
+  if (auto fault = check_sink_settings(out)) return *std::move(fault);
+  return out;
+}
+
+ConnectorSink sink_to_json(const SinkSettings& sink) {
+  ConnectorSink out{
+      .queue = sink.queue,
+      .mode = sink.mode,
+      .consumer_group = sink.consumer_group,
+      .subscription_mode = sink.starts_at_oldest ? SinkSubscription::all : SinkSubscription::new_,
+      .batch = sink.batch,
+      .workers = sink.workers,
+      .lease_seconds = sink.lease_seconds,
+      .max_attempts = sink.max_attempts,
+      .progress_table = table_name_text(sink.progress_table),
+      .create_progress_table = sink.create_progress_table};
+  if (sink.mode == SinkMode::sql) {
+    out.statement = sink.statement;
+    out.params = sink.params;
+    return out;
+  }
+
+  out.table = table_name_text(sink.table);
+  if (!sink.key.empty()) out.key = sink.key;
+  for (const MetadataField& field : kMetadataFields) {
+    const std::string& column = sink.metadata.*field.column;
+    if (column.empty()) continue;
+    if (!out.metadata) out.metadata.emplace();
+    (*out.metadata).*field.json = column;
+  }
+  return out;
+}
+
+using ConnectorSettings = decltype(Document::settings);
+
+RequestResult<ConnectorSettings> settings_from_json(std::string_view name, const ConnectorDocument& json) {
+  const bool is_source = json.kind == ConnectorKind::source;
+  const std::string_view kind = is_source ? "source" : "sink";
+  if (is_source ? !json.source : !json.sink)
+    return invalid_document("{0} is required, because kind is {0}", kind);
+  if (json.source && json.sink)
+    return invalid_document("{} has no effect, because kind is {}; remove it", is_source ? "sink" : "source",
+                            kind);
+
+  if (is_source) {
+    auto source = source_from_json(name, *json.source);
+    if (!source) return std::move(source).error();
+    return ConnectorSettings(*std::move(source));
+  }
+  auto sink = sink_from_json(name, *json.sink);
+  if (!sink) return std::move(sink).error();
+  return ConnectorSettings(*std::move(sink));
+}
+
+}  // namespace
+
+std::optional<SslMode> SslModeName::parse(std::string_view name) {
+  const auto found = std::ranges::find(kSslModeNames, name);
+  if (found == kSslModeNames.end()) return std::nullopt;
+  return static_cast<SslMode>(found - kSslModeNames.begin());
+}
+
+bool SslModeName::read(const JsonValue& json) {
+  const auto parsed = parse(string_of(json).value_or(""));
+  if (parsed) mode = *parsed;
+  return parsed.has_value();
+}
+
+void SslModeName::write(JsonWriter& out) const {
+  out.text(kSslModeNames.at(static_cast<std::size_t>(mode)));
+}
+
+std::optional<RequestError> check_connector_name(std::string_view name) {
+  constexpr std::size_t kNameBytesMax = 48;
+  const auto is_allowed = [](char c) { return is_lower_or_digit(c) || c == '_' || c == '-'; };
+  if (!name.empty() && name.size() <= kNameBytesMax && is_lower_or_digit(name[0]) &&
+      std::ranges::all_of(name, is_allowed))
+    return std::nullopt;
+  return RequestError{ErrorCode::bad_connector_name,
+                      "a connector's name must match [a-z0-9][a-z0-9_-]{0,47}"};
+}
+
+RequestResult<ParsedDocument> parse_document(std::string_view name, std::string_view body) {
+  if (auto error = check_connector_name(name)) return *std::move(error);
+  if (body.size() > kDocumentBodyBytesMax)
+    return invalid_document("the body must have at most {} bytes", kDocumentBodyBytesMax);
+  const auto value = request::body_value(body);
+  if (!value) return invalid_document("{}", value.error().error);
+  if (value->kind != JsonKind::object) return invalid_document("the body must be an object");
+
+  ConnectorRequest json;
+  if (auto fault = read_strictly(*value, wire::kShape<ConnectorRequest, wire::Use::read>, &json, ""))
+    return *std::move(fault);
+
+  auto parsed = document_from_json(name, json);
+  if (parsed && wire::json_size(document_to_json(parsed->document)) > kDocumentBytesMax)
+    return invalid_document("the document must have at most {} bytes; spread its tables over several sources",
+                            kDocumentBytesMax);
+  return parsed;
+}
+
+RequestResult<ParsedDocument> document_from_json(std::string_view name, const ConnectorDocument& json) {
+  RequestResult<ConnectorConnection> fields = json.connection;
+  if (json.connection.url) fields = expand_url(json.connection);
+  if (!fields) return std::move(fields).error();
+  auto connection = connection_from_json(*fields);
+  if (!connection) return std::move(connection).error();
+
+  auto settings = settings_from_json(name, json);
+  if (!settings) return std::move(settings).error();
+
+  RequestResult<ParsedDocument> parsed(tl::in_place);
+  parsed->document.enabled = json.enabled;
+  parsed->document.connection = *std::move(connection);
+  parsed->document.settings = *std::move(settings);
+  parsed->keeps_password = !fields->password;
+  return parsed;
+}
+
+ConnectorDocument document_to_json(const Document& document) {
+  ConnectorDocument out{.enabled = document.enabled, .connection = connection_to_json(document.connection)};
+  if (const auto* source = std::get_if<SourceSettings>(&document.settings)) {
+    out.source = source_to_json(*source);
+  } else {
+    out.kind = ConnectorKind::sink;
+    out.sink = sink_to_json(std::get<SinkSettings>(document.settings));
+  }
+  return out;
+}
+
+std::optional<TableName> parse_table_name(std::string_view text) {
+  std::optional<std::string> schema = "public";
+  std::optional<std::string> name = take_identifier(text);
+  if (text.starts_with('.')) {
+    text.remove_prefix(1);
+    schema = std::exchange(name, take_identifier(text));
+  }
+
+  if (!text.empty() || !schema || !name || !fits_identifier(*schema) || !fits_identifier(*name))
+    return std::nullopt;
+  return TableName{.schema = *std::move(schema), .name = *std::move(name)};
+}
+
+std::string table_name_text(const TableName& table) {
+  return identifier_text(table.schema) + '.' + identifier_text(table.name);
+}
+
+}  // namespace queen::postgres

@@ -1,0 +1,79 @@
+// Why a connector has stopped. It is shown in the connector's status, and the connector starts again later.
+#pragma once
+
+#include <boost/describe/enum.hpp>
+#include <boost/describe/enum_to_string.hpp>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <tl/expected.hpp>
+#include <utility>
+
+namespace queen::postgres {
+
+// Clients see the names. docs/reference/connectors.md has the remedy for each.
+enum class Code : std::uint8_t {
+  // Reaching the database.
+  connection,
+  authentication,
+  egress,
+  unseal,    // the node cannot decrypt the stored password or position
+  protocol,  // the server has sent something that PostgreSQL would not
+  database,  // a statement has failed for a reason that has no code of its own
+  // What the database must provide.
+  version,
+  wal_level,
+  setting,
+  privilege,
+  table_missing,
+  no_key,
+  replica_identity,
+  partition_by,
+  publication,
+  outbox,
+  synchronous_standby,
+  // Changes are missing. Only a resync continues the source.
+  slot_lost,
+  slot_invalidated,
+  slot_ahead,
+  system_changed,
+  // A source cannot go on for now.
+  slot_in_use,
+  row_too_large,
+  refused,  // by a limit of the queue, the tenant or the node
+  broker,   // a command has failed, or another node has taken over
+  // Sinks.
+  progress_table,
+  statement,
+  metadata_column,
+  restored,  // see origin.h
+};
+BOOST_DESCRIBE_ENUM(Code, connection, authentication, egress, unseal, protocol, database, version, wal_level,
+                    setting, privilege, table_missing, no_key, replica_identity, partition_by, publication,
+                    outbox, synchronous_standby, slot_lost, slot_invalidated, slot_ahead, system_changed,
+                    slot_in_use, row_too_large, refused, broker, progress_table, statement, metadata_column,
+                    restored)
+
+inline std::string_view name_of(Code code) {
+  return boost::describe::enum_to_string(code, "");
+}
+
+struct ConnectorError {
+  Code code = Code::database;
+  // Says what is wrong and how to fix it. It has no password and no value of a row, because it is logged and
+  // shown to callers who may not read the rows.
+  std::string message;
+  std::string sqlstate = {};  // five characters, if the server has reported the error
+};
+
+template <class T>
+struct [[nodiscard]] ConnectorResult : tl::expected<T, ConnectorError> {
+  using tl::expected<T, ConnectorError>::expected;
+  ConnectorResult(ConnectorError error)  // NOLINT: implicit by design
+      : tl::expected<T, ConnectorError>(tl::unexpect, std::move(error)) {}
+};
+
+// The result of a step that returns nothing.
+using Done = ConnectorResult<void>;
+
+}  // namespace queen::postgres

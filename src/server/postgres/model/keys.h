@@ -1,0 +1,22 @@
+// The keys of a connector's rows in its tenant's KV namespace machine::kConnectorsNamespace.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+namespace queen::postgres {
+
+inline constexpr std::string_view kDocumentPrefix = "connector:";
+
+inline std::string document_key(std::string_view connector) {
+  return std::string(kDocumentPrefix).append(connector);
+}
+// Every PUT rewrites this row and expects the version that it has read. So of two that are valid only without
+// each other, such as for the last connector that the limit allows, one starts again.
+inline constexpr std::string_view kRevisionKey = "revision";
+// See source/pointer.h.
+inline std::string pointer_key(std::string_view connector) {
+  return std::string("pointer:").append(connector);
+}
+
+}  // namespace queen::postgres
