@@ -1,0 +1,122 @@
+// What a source needs from PostgreSQL. The rules (source.cc) know no SQL, so that a model can stand in for
+// the database.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "base/async/task.h"
+#include "base/bytes.h"
+#include "postgres/model/error.h"
+#include "postgres/model/lsn.h"
+#include "postgres/model/status.h"
+#include "postgres/source/table.h"
+
+namespace queen::postgres {
+
+struct Slot {
+  Lsn confirmed = 0;         // transactions that commit from here on will be sent
+  bool active = false;       // a connection is reading it
+  bool invalidated = false;  // the server has removed WAL that it needs
+  SlotStatus status = {};
+};
+
+struct Server {
+  std::uint64_t system_id = 0;  // chosen by initdb; standbys and restored copies keep it
+  Lsn flushed = 0;              // the end of its WAL
+};
+
+// The result of pg_current_snapshot(), which says whose changes a query sees.
+struct Snapshot {
+  std::uint64_t xmin = 0, xmax = 0;
+  std::vector<std::uint64_t> running = {};  // ascending
+
+  // `xid` has the low 32 bits of the id of a transaction that has committed recently.
+  bool sees(std::uint32_t xid) const;
+};
+
+// Rows of a table in the order of its key, as text or NULL.
+using TextRow = std::vector<std::optional<std::string>>;
+struct ChunkRequest {
+  const SourceTable& table;
+  std::vector<std::string> after;  // the key of the last copied row; empty at the start
+  std::uint32_t rows_max = 0;
+  std::uint64_t bytes_max = 0;  // the rows end with the one that exceeds it
+  std::string mark;
+};
+struct ChunkRows {
+  Table table;  // as it was when the rows were read; `membership` is not set
+  std::vector<TextRow> rows;
+  bool is_last = false;
+};
+
+// The columns of an outbox. The first two are required.
+inline constexpr std::array<std::string_view, 4> kOutboxColumns{"partition", "payload", "headers",
+                                                                "transaction_id"};
+
+// One session of a source with its database. It is used on one executor, on which its tasks end, and for one
+// task at a time. After an error, the session is not used further. Arguments are borrowed until a task ends.
+class SourceDatabase {
+ public:
+  virtual ~SourceDatabase() = default;
+
+  virtual Task<Done> connect() = 0;
+  // Makes the task that is waiting, and every later one, fail.
+  virtual void close() = 0;
+
+  // Returns what keeps the source from running: settings, privileges and keys. Changes nothing.
+  virtual Task<ConnectorResult<std::vector<ConnectorError>>> check() = 0;
+  // Gives a managed publication exactly the source's tables, and creates it if need be.
+  virtual Task<Done> publish() = 0;
+  // Returns the source's tables in the order of its document. Fails if one is not published whole, or has no
+  // usable key.
+  virtual Task<ConnectorResult<std::vector<Table>>> tables() = 0;
+  // Does nothing unless the publication is managed.
+  virtual Task<Done> drop_publication() = 0;
+
+  // Returns nullopt if there is no slot of that name. Fails if it is not a slot that the source could read.
+  virtual Task<ConnectorResult<std::optional<Slot>>> slot(const std::string& name) = 0;
+  // Creates the slot of the document. It waits for the transactions that are open.
+  virtual Task<Done> create_slot() = 0;
+  // Succeeds if there is no such slot. Errors: slot_in_use.
+  virtual Task<Done> drop_slot(const std::string& name) = 0;
+
+  // Opens the connection for the stream.
+  virtual Task<ConnectorResult<Server>> identify() = 0;
+  // Starts the stream at the slot's position. Only with `emitted` does it have the messages of
+  // pg_logical_emit_message(). Errors: slot_in_use.
+  virtual Task<Done> start_stream(bool emitted) = 0;
+  // Returns the next message of the stream (pgoutput.h) if it has arrived. It is valid until the next call.
+  virtual ConnectorResult<std::optional<BytesView>> next() = 0;
+  // Call it when next() has returned nothing. Waits until more may have arrived, for at most `us`.
+  virtual Task<Done> wait(std::int64_t us) = 0;
+  // Tells the server that it may discard the WAL before `position`; 0 confirms nothing. The session repeats
+  // this by itself, so that the server keeps the connection while the source does not read.
+  virtual void confirm(Lsn position) = 0;
+
+  // Fails if commits may wait for this connection, as they do for a synchronous standby.
+  virtual Task<Done> check_asynchronous() = 0;
+  virtual Task<ConnectorResult<Snapshot>> snapshot() = 0;
+  // Returns a transaction id above those of all transactions that have written so far.
+  virtual Task<ConnectorResult<std::uint64_t>> new_xid() = 0;
+  virtual Task<ConnectorResult<ValueType>> resolve_type(Oid type, std::int32_t modifier) = 0;
+
+  // Reads a chunk, and then commits an empty message whose prefix is the request's mark.
+  virtual Task<ConnectorResult<ChunkRows>> read_chunk(const ChunkRequest& request) = 0;
+  // Returns the named columns of the row whose columns `key_columns` equal `key`. Returns nullopt if there is
+  // no such row, and fails if one of the columns no longer exists.
+  virtual Task<ConnectorResult<std::optional<TextRow>>> read_row(const SourceTable& table,
+                                                                 std::span<const std::string> key_columns,
+                                                                 std::span<const std::string> key,
+                                                                 std::span<const std::string> columns) = 0;
+  // In one transaction, while no other writes to the outbox, emits a message with the prefix `mark` for each
+  // of its rows in key order, and then an empty one. The content is a JSON array of kOutboxColumns as text or
+  // null.
+  virtual Task<Done> emit_outbox(const SourceTable& outbox, const Table& table, const std::string& mark) = 0;
+};
+
+}  // namespace queen::postgres

@@ -1,0 +1,67 @@
+// Writes the messages of a source: change events, and the rows of an outbox. docs/reference/connectors.md has
+// their JSON.
+#pragma once
+
+#include <array>
+#include <span>
+#include <string>
+
+#include "postgres/source/bundle.h"
+#include "postgres/source/database.h"
+#include "postgres/source/row_format.h"
+
+namespace queen::postgres {
+
+// A row of an outbox: a cell and a type for each of kOutboxColumns. A column that it lacks is null.
+struct OutboxRow {
+  std::array<Cell, kOutboxColumns.size()> cells{};
+  std::array<ValueType, kOutboxColumns.size()> types{};
+};
+
+// Adds messages to a bundle, which must not outlive it. Each `index` is that of the change in its
+// transaction.
+class EventWriter {
+ public:
+  EventWriter(Bundle& bundle, std::uint32_t epoch, std::string tenant, std::string_view connector);
+
+  // Sets the transaction to which the following messages belong.
+  void begin(const pgoutput::Begin& transaction);
+
+  // The cells that choose the key and the partition must not be unchanged.
+  void add_change(const RowFormat& format, const pgoutput::Change& change, std::uint64_t index);
+  // `index` is that of the row in its chunk.
+  void add_copied(const RowFormat& format, Row row, std::uint64_t index);
+  // Adds one event to each queue of `tables`.
+  void add_truncate(std::span<const SourceTable* const> tables, const pgoutput::Truncate& truncate,
+                    std::uint64_t index);
+  // Returns false if the row is no valid message, and has gone to the queue of rejected rows instead.
+  bool add_outbox_row(const SourceTable& outbox, const OutboxRow& row, std::uint64_t index);
+
+ private:
+  struct Event {
+    char op = 'c';
+    pgoutput::Change::Old old = pgoutput::Change::Old::none;
+    Row before = {}, after = {};
+    std::uint64_t index = 0;
+    std::string_view id_suffix = {};
+  };
+
+  void add_message(std::string_view queue, std::string_view partition, std::string_view transaction_id,
+                   std::string_view payload);
+  void add_event(const RowFormat& format, const Event& event);
+  void append_rows(const RowFormat& format, const Event& event);
+  void append_origin(char op, std::uint64_t index);
+  std::string_view id_of(char op, std::uint64_t index, std::string_view suffix = {});
+  bool changes_partition(const RowFormat& format, const pgoutput::Change& change) const;
+  RequestResult<Bytes> outbox_payload(const SourceTable& outbox, const OutboxRow& row);
+  void reject(const SourceTable& outbox, const OutboxRow& row, std::string_view error, std::uint64_t index);
+
+  Bundle& bundle_;
+  const std::string epoch_prefix_, tenant_, rejected_queue_;
+  // The parts of messages that are the same throughout a transaction.
+  std::string id_prefix_, lsn_json_, xid_json_, time_json_;
+  // Buffers for one message.
+  std::string key_, json_, payload_, id_;
+};
+
+}  // namespace queen::postgres

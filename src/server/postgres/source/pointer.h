@@ -1,0 +1,77 @@
+// The pointer: how far a source has come. It is a KV row, which commits together with the source's messages.
+// docs/formats/connectors.md has its JSON.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/result.h"
+#include "postgres/model/lsn.h"
+#include "postgres/source/table.h"
+#include "wire/fields.h"
+
+namespace queen::postgres {
+
+// The newest transaction that the source has taken from the stream, wholly or in part.
+struct LastTransaction {
+  Lsn commit = 0;  // 0 if there has been none
+  std::int64_t committed_us = 0;
+  std::uint32_t xid = 0;
+  std::optional<std::uint64_t> changes_done = {};  // unset if all of them are done
+
+  bool operator==(const LastTransaction&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(LastTransaction, (), (commit, committed_us, xid, changes_done))
+
+// What is left of the first copy of a table.
+struct PendingCopy {
+  // The copy waits until all transactions below this id have ended. The stream may lack their changes, so the
+  // copy must see them.
+  std::uint64_t xid_barrier = 0;
+  std::string last_key = {};  // see seal_key(); empty at the start
+  std::uint64_t rows = 0;
+  std::string mark = {};  // for an outbox, the secret prefix of the messages that carry its rows
+
+  bool operator==(const PendingCopy&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(PendingCopy, (), (xid_barrier, last_key, rows, mark))
+
+struct FollowedTable {
+  std::string table, queue;
+  bool outbox = false;
+  std::string key;  // the names and types of its columns
+  Oid oid = 0, membership = 0;
+  // Its changes in transactions that commit before this are left to the copy. They may be from an earlier
+  // time in which it was published, without those that followed them.
+  Lsn since = 0;
+  std::optional<PendingCopy> copy = {};
+
+  bool operator==(const FollowedTable&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(FollowedTable, (), (table, queue, outbox, key, oid, membership, since, copy))
+
+struct Pointer {
+  std::uint32_t epoch = 0;    // random; part of each transactionId, since a resync may repeat positions
+  std::uint64_t resyncs = 0;  // Document::resyncs when the slot was made
+  std::string system_id;
+  std::string slot;
+  // Every transaction that commits before this position is done. The slot is never confirmed beyond it.
+  Lsn position = 0;
+  LastTransaction last = {};
+  std::vector<FollowedTable> tables = {};
+  std::uint64_t truncates_skipped = 0;
+  std::uint64_t node = 0;  // the node that has written the pointer
+
+  // Until then the pointer only claims the slot, which may not exist yet.
+  bool has_started() const { return position != 0; }
+};
+BOOST_DESCRIBE_STRUCT(Pointer, (),
+                      (epoch, resyncs, system_id, slot, position, last, tables, truncates_skipped, node))
+
+std::string encode_pointer(const Pointer& pointer);
+// Errors: corrupt.
+Result<Pointer> decode_pointer(std::string_view json);
+
+}  // namespace queen::postgres

@@ -1,0 +1,122 @@
+#include "postgres/source/row_types.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "json/writer.h"
+#include "machine/model/announced_types.h"
+#include "machine/model/system_namespaces.h"
+#include "postgres/source/type_oids.h"
+
+namespace queen::postgres {
+namespace {
+
+// Enough for the 1,000 columns that a table in the lake can have, with names of 63 bytes.
+constexpr std::size_t kRowTypesBytesMax = 96 << 10;
+
+// A string keeps every digit of the numerics that no decimal of the lake can hold.
+std::string lake_type_of_numeric(std::int32_t modifier) {
+  constexpr int kLakeDigitsMax = 38, kModifierOffset = 4;
+  if (modifier < kModifierOffset) return "string";
+
+  // The precision is in the upper 16 bits, and the scale is a signed number in the lowest 11.
+  const int precision = (modifier - kModifierOffset) >> 16;
+  const int scale = (((modifier - kModifierOffset) & 0x7FF) ^ 0x400) - 0x400;
+
+  // PostgreSQL also allows numeric(2,-3) for 99000, and numeric(2,5) for 0.00099.
+  const int fraction_digits = std::max(scale, 0);
+  const int digits = std::max(precision - scale, 0) + fraction_digits;
+  if (digits < 1 || digits > kLakeDigitsMax) return "string";
+  return fmt::format("decimal({},{})", digits, fraction_digits);
+}
+
+// For an array, it is the type of the elements.
+std::string lake_type_of(const ValueType& type) {
+  switch (type.oid) {
+    case type_oid::kBool:
+      return "boolean";
+    case type_oid::kInt2:
+    case type_oid::kInt4:
+      return "int";
+    case type_oid::kInt8:
+      return "long";
+    case type_oid::kFloat4:
+      return "float";
+    case type_oid::kFloat8:
+      return "double";
+    case type_oid::kNumeric:
+      return lake_type_of_numeric(type.modifier);
+    case type_oid::kDate:
+      return "date";
+    case type_oid::kTimestamp:
+      return "timestamp_ntz";
+    case type_oid::kTimestampTz:
+      return "timestamp";
+    case type_oid::kJson:
+    case type_oid::kJsonb:
+      return "json";
+    default:
+      return "string";
+  }
+}
+
+// For example `{"id":"long","tags":["string"]}`.
+std::string lake_types_of(std::span<const Column> columns) {
+  std::string types;
+  JsonWriter json(types);
+  json.open('{');
+  for (const Column& column : columns) {
+    if (types.size() > kRowTypesBytesMax) break;
+    json.key(column.name);
+    if (column.type.is_array) json.open('[');
+    json.text(lake_type_of(column.type));
+    if (column.type.is_array) json.close(']');
+  }
+  json.close('}');
+  return types;
+}
+
+machine::KvOp types_row(machine::KvKind kind, std::string_view connector, std::string_view queue,
+                        std::string_view table) {
+  machine::KvOp op;
+  op.kind = kind;
+  op.ns = machine::kConnectorsNamespace;
+  op.key = machine::announced_types_key(queue, fmt::format("{}:{}", connector, table));
+  return op;
+}
+
+}  // namespace
+
+machine::KvOp announce_types(std::string_view connector, const SourceTable& table,
+                             std::span<const Column> columns, std::span<const std::string> key) {
+  std::vector<Column> key_columns;
+  for (const std::string& name : key)
+    if (const auto column = std::ranges::find(columns, name, &Column::name); column != columns.end())
+      key_columns.push_back(*column);
+  const std::string row = lake_types_of(columns);
+
+  machine::KvOp op = types_row(machine::KvKind::put, connector, table.queue, table.table.text());
+  JsonWriter json(op.value);
+  json.open('{');
+
+  // The lake takes fields in this order until its table is full, so `before`, which is mostly null, is last.
+  json.name("payload").open('{');
+  json.name("op").text("string").name("table").text("string").name("lsn").text("string");
+  json.name("xid").text("long").name("ts").text("timestamp").name("seq").text("long");
+  json.name("unchanged").raw(R"(["string"])").name("jsonNull").raw(R"(["string"])");
+  json.name("key").raw(lake_types_of(key_columns)).name("after").raw(row).name("before").raw(row);
+  json.close('}');
+
+  // The lake's own column `ts` has the time at which the broker stored the message.
+  json.name("names").raw(R"({"ts":"commit_ts"})");
+  json.name("keyInPayload").boolean(true);
+  json.close('}');
+  return op;
+}
+
+machine::KvOp withdraw_types(std::string_view connector, std::string_view queue, std::string_view table) {
+  return types_row(machine::KvKind::del, connector, queue, table);
+}
+
+}  // namespace queen::postgres
