@@ -1,0 +1,60 @@
+#include "postgres/source/layout_row.h"
+
+#include <fmt/format.h>
+
+#include "base/hash.h"
+#include "base/text.h"
+#include "machine/model/system_namespaces.h"
+#include "postgres/model/stored.h"
+#include "query/state/state_reads.h"
+#include "wire/json.h"
+
+namespace queen::postgres {
+namespace {
+
+std::string layout_key(const SourceTable& table) {
+  return "layout:" + hex_lower(xxh3_128(table.queue + '\0' + table.table.text()).view());
+}
+
+// As `partitionBy` in a document.
+std::string layout_json(const PartitionBy& layout) {
+  switch (layout.kind) {
+    case PartitionBy::Kind::columns:
+      return wire::to_json(layout.columns);
+    case PartitionBy::Kind::single:
+      return R"("single")";
+    case PartitionBy::Kind::hash:
+      return fmt::format(R"({{"hash":{}}})", layout.partitions);
+    case PartitionBy::Kind::key:
+      break;
+  }
+  return R"("key")";
+}
+
+}  // namespace
+
+machine::KvOp record_layout(const SourceTable& table) {
+  machine::KvOp op;
+  op.kind = machine::KvKind::put;
+  op.ns = machine::kConnectorsNamespace;
+  op.key = layout_key(table);
+  op.value = layout_json(table.partition_by);
+  return op;
+}
+
+Done check_layout_is_kept(const Context& context, const SourceTable& table) {
+  const auto row = find_connector_row(context.broker, context.tenant, layout_key(table));
+  if (table.outbox || !row || row->value == layout_json(table.partition_by)) return {};
+
+  const auto queue = context.broker.queries().state().queue_options(context.tenant, table.queue);
+  const bool is_same_queue = queue && queue->created_at <= row->updated;
+  if (!is_same_queue) return {};
+
+  return ConnectorError{
+      Code::partition_by,
+      fmt::format("queue {} has got the events of {} with the partitionBy {}, and with another they "
+                  "would lose their order; set that again, or give the table another queue",
+                  table.queue, table.table.text(), row->value)};
+}
+
+}  // namespace queen::postgres
