@@ -1,0 +1,531 @@
+#include "postgres/pq/source_database.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+#include "base/time_units.h"
+#include "postgres/pq/source_checks.h"
+#include "postgres/pq/source_reads.h"
+#include "postgres/source/chunk.h"
+#include "postgres/source/pgoutput.h"
+
+namespace queen::postgres {
+namespace {
+
+constexpr int kServerVersionMin = 170'000;  // the first with slots that survive a failover
+constexpr std::string_view kObjectInUse = "55006", kLockNotAvailable = "55P03", kQueryCanceled = "57014";
+constexpr const char* kLockTimeout = "10s";
+
+constexpr const char* kSlotSql = R"(
+  SELECT confirmed_flush_lsn, active, invalidation_reason IS NOT NULL OR wal_status = 'lost',
+         database = current_database() AND plugin = 'pgoutput' AND NOT two_phase AND NOT temporary,
+         greatest(pg_current_wal_lsn() - confirmed_flush_lsn, 0), current_setting('max_slot_wal_keep_size') <> '-1'
+  FROM pg_replication_slots WHERE slot_name = $1)";
+
+constexpr const char* kDropSlotSql = R"(
+  SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+  WHERE slot_name = $1 AND database = current_database() AND plugin = 'pgoutput')";
+
+constexpr const char* kOtherMembersSql = R"(
+  SELECT prrelid::regclass FROM pg_publication_rel JOIN pg_publication p ON p.oid = prpubid
+  WHERE pubname = $1 AND prrelid <> ALL ($2::oid[]))";
+
+// The search path decides how values of the types reg* are written, so both connections have the same. This
+// one also keeps a function that somebody has made in `public` from running with the connector's rights.
+ConnectionOptions options_for(std::string application_name, bool replication) {
+  ConnectionOptions options{
+      .application_name = std::move(application_name),
+      .replication = replication,
+      .settings = {{"search_path", "pg_catalog"}, {"statement_timeout", "0"}, {"idle_session_timeout", "0"}}};
+  if (replication) {
+    options.settings.emplace_back("wal_sender_timeout",
+                                  "60s");  // so that a node that has died releases the slot
+    return options;
+  }
+
+  // A mark must reach the disk to be streamed, and need not wait for a standby.
+  options.settings.insert(options.settings.end(), {{"synchronous_commit", "local"},
+                                                   {"row_security", "off"},
+                                                   {"lock_timeout", kLockTimeout},
+                                                   {"idle_in_transaction_session_timeout", "60s"},
+                                                   {"default_transaction_isolation", "read committed"},
+                                                   {"default_transaction_read_only", "off"}});
+  return options;
+}
+
+// `xmin:xmax:running,running`
+std::optional<Snapshot> parse_snapshot(std::string_view text) {
+  std::vector<std::uint64_t> ids;
+  while (!text.empty()) {
+    const std::size_t digits = std::min(text.find_first_of(":,"), text.size());
+    const auto id = to_number<std::uint64_t>(text.substr(0, digits));
+    if (!id) return std::nullopt;
+    ids.push_back(*id);
+    text.remove_prefix(std::min(digits + 1, text.size()));
+  }
+  if (ids.size() < 2) return std::nullopt;
+
+  Snapshot snapshot{.xmin = ids[0], .xmax = ids[1], .running = {ids.begin() + 2, ids.end()}};
+  std::ranges::sort(snapshot.running);
+  return snapshot;
+}
+
+ConnectorError unreadable(std::string_view what) {
+  return {Code::protocol, fmt::format("the server has sent {} that cannot be read", what)};
+}
+
+Done as_slot_error(Done done, std::string_view slot) {
+  if (done || done.error().sqlstate != kObjectInUse) return done;
+  return ConnectorError{
+      Code::slot_in_use,
+      fmt::format("another connection is using the slot {}; if it is that of a node that has died, "
+                  "the database ends it within a minute",
+                  slot)};
+}
+
+// Repeats the last status update, since the server closes a connection that has been silent for too long.
+struct StatusSender {
+  Connection& connection;
+  Executor& executor;
+  Lsn confirmed = 0;
+
+  void send(bool wants_reply) const {
+    connection.send_copy_data(pgoutput::status_update(confirmed, executor.clock().wall_us(), wants_reply));
+  }
+
+  static void repeat(const std::weak_ptr<StatusSender>& weak) {
+    const auto sender = weak.lock();
+    if (!sender) return;
+    sender->send(/*wants_reply=*/true);
+    sender->executor.post_after(5 * kSecondUs, [weak] { repeat(weak); });
+  }
+};
+
+class PqSourceDatabase final : public SourceDatabase {
+ public:
+  PqSourceDatabase(std::string_view connector, const SourceSettings& settings, const Connect& connect,
+                   Executor& executor)
+      : settings_(settings),
+        application_name_(fmt::format("queen-{}", connector)),
+        sql_(connect(options_for(application_name_, /*replication=*/false))),
+        stream_(connect(options_for(application_name_, /*replication=*/true))),
+        catalog_(*sql_, connector, settings.slot),
+        status_(std::make_shared<StatusSender>(StatusSender{.connection = *stream_, .executor = executor})) {}
+
+  Task<Done> connect() override { return open_for_statements(*sql_); }
+
+  void close() override {
+    sql_->close();
+    stream_->close();
+  }
+
+  Task<ConnectorResult<Problems>> check() override {
+    if (const int version = sql_->server_version(); version < kServerVersionMin)
+      co_return Problems{
+          {Code::version,
+           fmt::format("the server is PostgreSQL {}, and a source needs 17 or later", version / 10'000)}};
+
+    Problems problems;
+    const auto names = co_await check_server(*sql_, settings_, problems);
+    if (!names) co_return names.error();
+    if (auto done = co_await check_asynchronous(); !done) {
+      if (done.error().code != Code::synchronous_standby) co_return done.error();
+      problems.push_back(done.error());
+    }
+
+    const auto found = co_await describe(problems);
+    if (!found) co_return found.error();
+    for (const Described& one : found->tables)
+      check_privileges(settings_, *one.settings, one.table, *names, problems);
+    check_can_publish(*found, *names, problems);
+    co_return problems;
+  }
+
+  Task<Done> publish() override {
+    if (!settings_.manage_publication) co_return {};
+    Problems problems;
+    const auto found = co_await describe(problems);
+    if (!found) co_return found.error();
+    if (!problems.empty()) co_return problems.front();
+
+    const std::string name = quote_identifier(settings_.publication);
+    if (!found->publication) {
+      std::vector<Statement> statements{{.sql = create_publication_sql(settings_)},
+                                        {.sql = fmt::format("COMMENT ON PUBLICATION {} IS {}", name,
+                                                            quote_literal(catalog_.publication_comment()))}};
+      co_return co_await run_in_transaction(std::move(statements));
+    }
+    if (!found->publication->is_own) co_return {};
+
+    Statement of_others{
+        .sql = kOtherMembersSql,
+        .parameters = {settings_.publication, fmt::format("{{{}}}", fmt::join(found->oids(), ","))}};
+    const auto others = co_await sql_->query(std::move(of_others), 1);
+    if (!others) co_return others.error();
+
+    std::vector<Statement> changes;
+    for (const SqlRow& other : *others)
+      changes.push_back(
+          {.sql = fmt::format("ALTER PUBLICATION {} DROP TABLE ONLY {}", name, sql_text(other[0]))});
+    for (const Described& one : found->tables)
+      if (!found->publication->members.contains(one.table.table.oid))
+        changes.push_back({.sql = fmt::format("ALTER PUBLICATION {} ADD TABLE ONLY {}", name,
+                                              quote_table(one.settings->table))});
+    if (changes.empty()) co_return {};
+    co_return co_await run_in_transaction(std::move(changes));
+  }
+
+  Task<ConnectorResult<std::vector<Table>>> tables() override {
+    Problems problems;
+    auto found = co_await describe(problems);
+    if (!found) co_return found.error();
+    if (!found->publication)
+      co_return missing_publication(settings_, Code::publication, "changes may be missing");
+    for (const Described& one : found->tables)
+      check_published(settings_, *one.settings, one.table, *found->publication, problems);
+    if (!problems.empty()) co_return problems.front();
+
+    std::vector<Table> tables;
+    for (Described& one : found->tables) {
+      one.table.table.membership = found->publication->members.at(one.table.table.oid).membership;
+      tables.push_back(std::move(one.table.table));
+    }
+    co_return tables;
+  }
+
+  Task<Done> drop_publication() override {
+    if (!settings_.manage_publication) co_return {};
+    const auto publication = co_await catalog_.publication(settings_.publication, {});
+    if (!publication) co_return publication.error();
+    if (!*publication || !(*publication)->is_own) co_return {};
+    co_return co_await run("DROP PUBLICATION IF EXISTS " + quote_identifier(settings_.publication));
+  }
+
+  Task<ConnectorResult<std::optional<Slot>>> slot(const std::string& name) override {
+    Statement statement{.sql = kSlotSql, .parameters = {name}};
+    const auto rows = co_await sql_->query(std::move(statement), 6);
+    if (!rows) co_return rows.error();
+    if (rows->empty()) co_return std::optional<Slot>();
+
+    const SqlRow& row = rows->front();
+    if (!sql_flag(row[3]))
+      co_return ConnectorError{
+          Code::slot_in_use,
+          fmt::format("the slot {} belongs to another database or program; give the connector another slot",
+                      name)};
+
+    const bool invalidated = sql_flag(row[2]);
+    co_return std::optional(Slot{.confirmed = parse_lsn(sql_text(row[0])).value_or(0),
+                                 .active = sql_flag(row[1]),
+                                 .invalidated = invalidated,
+                                 .status = {.lag_bytes = invalidated ? 0 : sql_number<std::uint64_t>(row[4]),
+                                            .bounded = sql_flag(row[5])}});
+  }
+
+  Task<Done> create_slot() override {
+    if (auto done = co_await run("SET lock_timeout = 0"); !done) co_return done;
+
+    Statement create{.sql = "SELECT pg_create_logical_replication_slot($1, 'pgoutput', failover => true)",
+                     .parameters = {settings_.slot},
+                     .timeout_us = 0};
+    if (const auto created = co_await sql_->execute(std::move(create)); !created) co_return created.error();
+    co_return co_await run(fmt::format("SET lock_timeout = '{}'", kLockTimeout));
+  }
+
+  Task<Done> drop_slot(const std::string& name) override {
+    Statement statement{.sql = kDropSlotSql, .parameters = {name}};
+    const auto dropped = co_await sql_->execute(std::move(statement));
+    co_return dropped ? Done() : as_slot_error(dropped.error(), name);
+  }
+
+  Task<ConnectorResult<Server>> identify() override {
+    if (auto done = co_await stream_->open(); !done) co_return done.error();
+    Statement statement{.sql = "IDENTIFY_SYSTEM"};
+    const auto row = co_await query_row(*stream_, std::move(statement), 4);
+    if (!row) co_return row.error();
+
+    const auto system_id = to_number<std::uint64_t>(sql_text((*row)[0]));
+    const auto flushed = parse_lsn(sql_text((*row)[2]));
+    if (!system_id || !flushed) co_return unreadable("a system id or position");
+    co_return Server{.system_id = *system_id, .flushed = *flushed};
+  }
+
+  Task<Done> start_stream(bool emitted) override {
+    std::string command = fmt::format(
+        "START_REPLICATION SLOT {} LOGICAL 0/0 (proto_version '1', publication_names '{}', messages '{}')",
+        quote_identifier(settings_.slot), quote_identifier(settings_.publication), emitted);
+    Done started = as_slot_error(co_await stream_->start_copy(std::move(command)), settings_.slot);
+    streams_emitted_ = emitted;
+    if (started) StatusSender::repeat(status_);
+    co_return started;
+  }
+
+  ConnectorResult<std::optional<BytesView>> next() override {
+    auto data = stream_->next_copy_data();
+    if (!data) return explain_stream_error(std::move(data).error());
+    return data;
+  }
+
+  Task<Done> wait(std::int64_t us) override {
+    Done read = co_await stream_->read_copy_data(us);
+    if (!read) co_return explain_stream_error(std::move(read).error());
+    co_return read;
+  }
+
+  void confirm(Lsn position) override {
+    status_->confirmed = position;
+    status_->send(/*wants_reply=*/false);
+  }
+
+  Task<Done> check_asynchronous() override { return check_not_synchronous(*sql_, application_name_); }
+
+  Task<ConnectorResult<Snapshot>> snapshot() override {
+    Statement statement{.sql = "SELECT pg_current_snapshot()", .has_large_result = true};
+    const auto row = co_await query_row(*sql_, std::move(statement), 1);
+    if (!row) co_return row.error();
+
+    auto parsed = parse_snapshot(sql_text(row->front()));
+    if (!parsed) co_return unreadable("a snapshot");
+    co_return *std::move(parsed);
+  }
+
+  Task<ConnectorResult<std::uint64_t>> new_xid() override {
+    Statement statement{.sql = "SELECT pg_current_xact_id()"};
+    const auto row = co_await query_row(*sql_, std::move(statement), 1);
+    if (!row) co_return row.error();
+    co_return sql_number<std::uint64_t>(row->front());
+  }
+
+  Task<ConnectorResult<ValueType>> resolve_type(Oid type, std::int32_t modifier) override {
+    return catalog_.type(type, modifier);
+  }
+
+  // The lock keeps the table's columns as they are described until the mark has committed.
+  Task<ConnectorResult<ChunkRows>> read_chunk(const ChunkRequest& request) override {
+    auto table = co_await lock_table(request.table.table, "ACCESS SHARE", kLockTimeout);
+    if (!table) co_return table.error();
+
+    ChunkRows chunk;
+    std::uint64_t rows = 0, bytes = 0;
+    const auto keep = [&](SqlRowView row) {
+      if (++rows > request.rows_max || bytes > request.bytes_max) return;
+      bytes += bytes_of(chunk.rows.emplace_back(row.begin(), row.end()));
+    };
+    const std::size_t columns = table->table.columns.size();
+    if (auto done = co_await sql_->scan(chunk_statement(request, *table), columns, keep); !done)
+      co_return done.error();
+
+    std::vector<Statement> end{mark_statement(request.mark), {.sql = "COMMIT"}};
+    if (auto done = co_await run_all(std::move(end)); !done) co_return done.error();
+
+    chunk.is_last = rows < request.rows_max && chunk.rows.size() == rows;
+    chunk.table = std::move(table->table);
+    co_return chunk;
+  }
+
+  Task<ConnectorResult<std::optional<TextRow>>> read_row(const SourceTable& source,
+                                                         std::span<const std::string> key_columns,
+                                                         std::span<const std::string> key,
+                                                         std::span<const std::string> columns) override {
+    const auto table = co_await catalog_.table(source.table);
+    if (!table) co_return table.error();
+    if (!*table) co_return missing_table(source.table);
+
+    const Table& now = (*table)->table;
+    const auto exists = [&](const std::string& name) {
+      return std::ranges::count(now.columns, name, &Column::name) > 0;
+    };
+    if (!std::ranges::equal(now.key, key_columns) || !std::ranges::all_of(columns, exists))
+      co_return ConnectorError{
+          Code::replica_identity,
+          fmt::format("a row of {} has got another key, and its large values cannot be read, because a "
+                      "column has been dropped or renamed since; resync the connector, or give the "
+                      "table another queue",
+                      source.table.text())};
+
+    std::optional<TextRow> found;
+    const auto keep = [&](SqlRowView row) { found.emplace(row.begin(), row.end()); };
+    if (auto done =
+            co_await sql_->scan(row_statement(source.table, **table, key, columns), columns.size(), keep);
+        !done)
+      co_return done.error();
+    co_return found;
+  }
+
+  // The application's inserts wait for the lock, and while it is being waited for, so both times are short.
+  Task<Done> emit_outbox(const SourceTable& outbox, const Table& /*table*/,
+                         const std::string& mark) override {
+    const std::string name = outbox.table.text();
+    if (auto done = co_await check_outbox_is_small(outbox.table); !done) co_return done;
+
+    const auto table = co_await lock_table(outbox.table, "SHARE", "200ms");
+    if (!table && table.error().sqlstate == kLockNotAvailable)
+      co_return ConnectorError{
+          Code::outbox, fmt::format("the outbox {} cannot be locked to read the rows that it already has, "
+                                    "because a transaction that writes to it stays open",
+                                    name)};
+    if (!table) co_return table.error();
+
+    std::vector<Statement> statements{{.sql = "SET LOCAL statement_timeout = '5s'"},
+                                      outbox_statement(outbox.table, *table, mark),
+                                      mark_statement(mark),
+                                      {.sql = "COMMIT"}};
+    Done emitted = co_await run_all(std::move(statements));
+    if (!emitted && emitted.error().sqlstate == kQueryCanceled)
+      co_return ConnectorError{
+          Code::outbox,
+          fmt::format("reading the rows that the outbox {} already has would block its writers for more than "
+                      "5 s; delete those that need not be sent, or resync with \"snapshot\":\"never\"",
+                      name)};
+    co_return emitted;
+  }
+
+ private:
+  struct Described {
+    const SourceTable* settings = nullptr;
+    CatalogTable table;
+  };
+  struct Description {
+    std::vector<Described> tables;  // those that exist
+    std::optional<Publication> publication;
+
+    std::set<Oid> oids() const {
+      std::set<Oid> all;
+      for (const Described& one : tables) all.insert(one.table.table.oid);
+      return all;
+    }
+  };
+
+  ConnectorError explain_stream_error(ConnectorError error) const {
+    if (error.code == Code::row_too_large && streams_emitted_)
+      error.message +=
+          ". During a copy it may also be a message of pg_logical_emit_message(); if so, revoke EXECUTE on "
+          "that function from other roles, and resync the connector";
+    return error;
+  }
+
+  // Reads the tables and the publication, and adds the problems of the tables themselves.
+  Task<ConnectorResult<Description>> describe(Problems& problems) {
+    constexpr std::size_t kDescriptionBytesMax = 16 << 20;
+    Description found;
+    std::size_t bytes = 0;
+    for (const SourceTable& source : settings_.tables) {
+      auto table = co_await catalog_.table(source.table);
+      if (!table) co_return table.error();
+      if (!*table) {
+        problems.push_back(missing_table(source.table));
+        continue;
+      }
+
+      bytes += (*table)->bytes();
+      if (bytes > kDescriptionBytesMax)
+        co_return ConnectorError{
+            Code::protocol, "the tables have too many columns for one source; divide them among several"};
+
+      const auto partition = co_await catalog_.unfit_partition(**table);
+      if (!partition) co_return partition.error();
+      check_identity(source, **table, *partition, sql_->server_version(), problems);
+      found.tables.push_back({.settings = &source, .table = **std::move(table)});
+    }
+
+    auto publication = co_await catalog_.publication(settings_.publication, found.oids());
+    if (!publication) co_return publication.error();
+    found.publication = *std::move(publication);
+    co_return found;
+  }
+
+  // A publication that the connector has not made may have other subscribers, so it is used but never
+  // changed.
+  void check_can_publish(const Description& found, const SessionNames& names, Problems& problems) const {
+    if (!found.publication) {
+      const bool owns_tables =
+          std::ranges::all_of(found.tables, [](const Described& one) { return one.table.is_owner; });
+      if (!settings_.manage_publication)
+        problems.push_back(missing_publication(settings_, Code::publication, "managePublication is false"));
+      else if (!names.may_create || !owns_tables)
+        problems.push_back(missing_publication(
+            settings_, Code::privilege,
+            fmt::format(
+                "the role {} cannot make it, which takes CREATE on the database and owning the tables",
+                names.role)));
+      return;
+    }
+
+    const bool is_managed = settings_.manage_publication && found.publication->is_own;
+    for (const Described& one : found.tables) {
+      const Oid oid = one.table.table.oid;
+      const bool will_be_added =
+          is_managed && one.table.is_owner && !found.publication->members.contains(oid);
+      if (!will_be_added) check_published(settings_, *one.settings, one.table, *found.publication, problems);
+    }
+  }
+
+  // Without this, every attempt would block the application until its time is up.
+  Task<Done> check_outbox_is_small(const TableName& outbox) {
+    constexpr std::uint64_t kRowsMax = 250'000;
+    Statement statement{.sql = fmt::format("SELECT count(*) FROM (SELECT FROM {} LIMIT {}) AS rows",
+                                           quote_table(outbox), kRowsMax + 1)};
+    const auto count = co_await query_row(*sql_, std::move(statement), 1);
+    if (!count) co_return count.error();
+    if (sql_number<std::uint64_t>(count->front()) <= kRowsMax) co_return {};
+
+    co_return ConnectorError{
+        Code::outbox,
+        fmt::format("the outbox {} already has more than {} rows, and its writers would wait while they are "
+                    "read; delete those that need not be sent, or resync with \"snapshot\":\"never\"",
+                    outbox.text(), kRowsMax)};
+  }
+
+  // Begins a transaction, and returns the table as it stays until that ends.
+  Task<ConnectorResult<CatalogTable>> lock_table(const TableName& name, std::string_view mode,
+                                                 std::string_view timeout) {
+    std::vector<Statement> begin{{.sql = "BEGIN"},
+                                 {.sql = fmt::format("SET LOCAL lock_timeout = '{}'", timeout)},
+                                 {.sql = fmt::format("LOCK TABLE {} IN {} MODE", quote_table(name), mode)}};
+    if (auto done = co_await run_all(std::move(begin)); !done) co_return done.error();
+
+    auto table = co_await catalog_.table(name);
+    if (!table) co_return table.error();
+    if (!*table) co_return missing_table(name);
+    if ((*table)->key.empty())
+      co_return ConnectorError{Code::no_key, fmt::format("table {} has lost its key", name.text())};
+    co_return **std::move(table);
+  }
+
+  Task<Done> run(std::string sql) {
+    Statement statement{.sql = std::move(sql)};
+    if (const auto result = co_await sql_->execute(std::move(statement)); !result) co_return result.error();
+    co_return {};
+  }
+
+  Task<Done> run_all(std::vector<Statement> statements) {
+    for (const auto& result : co_await sql_->execute_all(std::move(statements)))
+      if (!result) co_return result.error();
+    co_return {};
+  }
+
+  Task<Done> run_in_transaction(std::vector<Statement> statements) {
+    statements.insert(statements.begin(), Statement{.sql = "BEGIN"});
+    statements.push_back({.sql = "COMMIT"});
+    return run_all(std::move(statements));
+  }
+
+  const SourceSettings& settings_;
+  const std::string application_name_;
+  const std::unique_ptr<Connection> sql_, stream_;
+  SourceCatalog catalog_;
+  const std::shared_ptr<StatusSender> status_;
+  bool streams_emitted_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<SourceDatabase> make_source_database(std::string_view connector,
+                                                     const SourceSettings& settings, Connect connect,
+                                                     Executor& executor) {
+  return std::make_unique<PqSourceDatabase>(connector, settings, connect, executor);
+}
+
+}  // namespace queen::postgres
