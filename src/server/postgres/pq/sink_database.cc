@@ -1,0 +1,343 @@
+// A transaction of a sink takes three round trips: begin and lock; read the progress; write and commit.
+#include "postgres/pq/sink_database.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "base/hash.h"
+#include "base/message_content.h"
+#include "base/text.h"
+#include "base/time_units.h"
+#include "postgres/pq/sink_catalog.h"
+#include "postgres/pq/sink_statements.h"
+
+namespace queen::postgres {
+namespace {
+
+// Bounds what a transaction's statements take beyond the size of its messages.
+constexpr std::size_t kSinkStatementBytesMax = 8 << 20;
+
+// WHERE false locks a row that exists, without writing it.
+constexpr std::string_view kLockProgress = R"sql(
+INSERT INTO {} (sink, partition_uuid, partition_id, partition)
+SELECT $1::text, * FROM unnest($2::uuid[], $3::bigint[], $4::text[])
+ON CONFLICT (sink, partition_uuid) DO UPDATE SET partition = excluded.partition WHERE false)sql";
+
+// The subquery looks each row up in the index, whatever the statistics say. The last column changes with
+// every change of the columns of the table $3.
+constexpr std::string_view kReadProgress = R"sql(
+SELECT applied, last_offset, (extract(epoch FROM newest_created_at) * 1000000)::bigint,
+       (SELECT sum(xmin::text::bigint) FROM pg_attribute WHERE attrelid = to_regclass($3))
+FROM unnest($2::uuid[]) WITH ORDINALITY AS wanted(id, place),
+     LATERAL (SELECT * FROM {} WHERE sink = $1 AND partition_uuid = wanted.id LIMIT 1) AS stored
+ORDER BY place)sql";
+
+// The rows exist. Unlike a join, ON CONFLICT is sure to find them by the index.
+constexpr std::string_view kStoreProgress = R"sql(
+INSERT INTO {} (sink, partition, partition_uuid, applied, last_offset, newest_created_at)
+SELECT $1::text, '', * FROM unnest($2::uuid[], $3::int8multirange[], $4::bigint[], $5::timestamptz[])
+ON CONFLICT (sink, partition_uuid) DO UPDATE SET applied = excluded.applied, last_offset = excluded.last_offset,
+  newest_created_at = excluded.newest_created_at, updated_at = now())sql";
+
+// A row without a partition_id records which table's events a `cdc` sink writes. Returns that table.
+constexpr std::string_view kClaimSourceTable = R"sql(
+INSERT INTO {} AS stored (sink, partition_uuid, partition) VALUES ($1, $2, $3)
+ON CONFLICT (sink, partition_uuid) DO UPDATE SET partition = stored.partition RETURNING partition)sql";
+
+// Runs last, because a message's statement or a trigger may have changed the setting.
+constexpr std::string_view kCommitDurably =
+    "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+
+std::optional<std::int64_t> progress_integer(const SqlValue& value) {
+  if (!value) return std::nullopt;
+  std::int64_t out = 0;
+  const auto [end, error] = std::from_chars(value->data(), value->data() + value->size(), out);
+  if (error != std::errc() || end != value->data() + value->size()) return std::nullopt;
+  return out;
+}
+
+std::optional<Progress> progress_of_row(const SqlRow& row) {
+  auto applied = OffsetSet::parse(row[0].value_or(""));
+  const auto last_offset = progress_integer(row[1]), newest_us = progress_integer(row[2]);
+  if (!applied || !last_offset || !newest_us) return std::nullopt;
+  if (*last_offset < -1 || *newest_us < 0 || *newest_us / kMsUs > kMessageTimestampMsMax) return std::nullopt;
+  return Progress{.applied = *std::move(applied), .last_offset = *last_offset, .newest_us = *newest_us};
+}
+
+// Returns nullopt for an error that would befall any message.
+std::optional<Rejection> rejection_of_error(const ConnectorError& error, std::size_t messages) {
+  const std::string& state = error.sqlstate;
+  const bool is_too_large = state == "54000" || state == "54001";  // such as a value for an index
+  if (state.starts_with("22") || state.starts_with("23") || state == "P0001" || is_too_large)
+    return Rejection{.reason = error.message};
+
+  // A deadlock, a serialization failure, or two changes of one row in one MERGE.
+  if (state == "40P01" || state == "40001" || (state == "21000" && messages > 1))
+    return Rejection{.reason = error.message, .blames_message = false};
+  return std::nullopt;
+}
+
+class PqSinkDatabase final : public SinkDatabase {
+ public:
+  PqSinkDatabase(std::string_view connector, const SinkSettings& settings, const Connect& connect)
+      : connector_(connector), settings_(settings), connection_(connect(connection_options())) {
+    params_.reserve(settings.params.size());
+    for (const std::string& text : settings.params) params_.push_back(parse_param(text).value());
+  }
+
+  Task<Done> connect() override { return open_for_statements(*connection_); }
+  void close() override { connection_->close(); }
+
+  Task<ConnectorResult<std::vector<ConnectorError>>> check() override {
+    auto catalog = co_await read_sink_catalog(*connection_, settings_);
+    if (!catalog) co_return catalog.error();
+    co_return std::move(catalog->problems);
+  }
+
+  Task<Done> prepare() override {
+    auto catalog = co_await read_sink_catalog(*connection_, settings_);
+    if (!catalog) co_return catalog.error();
+    if (!catalog->problems.empty()) co_return catalog->problems.front();
+    is_utf8_ = catalog->is_utf8;
+    table_ = std::move(catalog->table);
+
+    // Frees the locks of a node that has vanished in the middle of a statement.
+    std::vector<Statement> statements{
+        {.sql = fmt::format("SET transaction_timeout = '{}s'", 2 * timeout_seconds())}};
+    if (!catalog->setup.empty()) {
+      // IF NOT EXISTS alone fails if two sinks create the table at once.
+      statements.push_back({.sql = "BEGIN"});
+      statements.push_back({.sql = "SELECT pg_advisory_xact_lock(hashtext('queen sink progress'))"});
+      for (std::string& sql : catalog->setup) statements.push_back({.sql = std::move(sql)});
+      statements.push_back({.sql = "COMMIT"});
+    }
+    co_return co_await run_all(std::move(statements));
+  }
+
+  std::vector<SinkKeyColumn> key() const override {
+    std::vector<SinkKeyColumn> key;
+    key.reserve(table_.key.size());
+    for (const std::size_t index : table_.key) {
+      const TargetColumn& column = table_.columns[index];
+      key.push_back({.name = column.name, .equates_spellings = column.equates_spellings});
+    }
+    return key;
+  }
+
+  Task<ConnectorResult<std::vector<Progress>>> begin(
+      std::span<const SinkPartition* const> partitions) override {
+    ArrayParameter uuids, pids, names;
+    for (const SinkPartition* partition : partitions) {
+      uuids.add(partition->uuid.str());
+      pids.add(std::to_string(partition->pid));
+      names.add(storable_name(partition->name));
+    }
+    const std::string uuid_list = uuids.take();
+
+    // At a higher isolation level, the progress would be read as it was before the wait for its lock. The
+    // lock on the table keeps its columns as they are read below.
+    const SqlValue table = settings_.mode == SinkMode::sql ? SqlValue() : quote_table(settings_.table);
+    std::vector<Statement> statements{{.sql = "BEGIN ISOLATION LEVEL READ COMMITTED"}};
+    statements.push_back(on_progress(kLockProgress, {connector_, uuid_list, pids.take(), names.take()}));
+    if (table) statements.push_back({.sql = fmt::format("LOCK TABLE ONLY {} IN ROW EXCLUSIVE MODE", *table)});
+    if (const Done locked = co_await run_all(std::move(statements)); !locked) co_return locked.error();
+
+    Statement read_progress = on_progress(kReadProgress, {connector_, uuid_list, table});
+    read_progress.has_large_result = true;
+    const auto rows = co_await connection_->query(std::move(read_progress), 4);
+    if (!rows) co_return rows.error();
+    std::vector<Progress> out;
+    for (const SqlRow& row : *rows)
+      if (auto progress = progress_of_row(row)) out.push_back(*std::move(progress));
+    if (out.empty() || out.size() != rows->size() || out.size() != partitions.size())
+      co_return ConnectorError{
+          Code::progress_table,
+          fmt::format("a row of {} is hidden from the role, or has values that no sink writes",
+                      settings_.progress_table.text())};
+
+    if (table && rows->front()[3] != table_version_) {
+      auto read = co_await read_target_table(*connection_, settings_);
+      if (!read) co_return read.error();
+      table_ = *std::move(read);
+      table_version_ = rows->front()[3];
+    }
+    co_return out;
+  }
+
+  Task<ConnectorResult<std::optional<Rejection>>> commit(std::span<const SinkMessage> messages,
+                                                         std::span<const ProgressRow> progress) override {
+    auto writes = settings_.mode == SinkMode::sql ? run_statement_for(messages) : change_table_for(messages);
+    if (!writes) co_return co_await roll_back(std::move(writes.error()));
+
+    if (!writes->source_table.empty() && writes->source_table != source_table_) {
+      auto foreign = co_await claim_source_table(writes->source_table);
+      if (!foreign) co_return foreign;
+      if (*foreign) co_return co_await roll_back(**std::move(foreign));
+    }
+
+    std::vector<Statement>& statements = writes->statements;
+    const std::size_t progress_at = statements.size();
+    statements.push_back(store_progress(progress));
+    statements.push_back({.sql = std::string(kCommitDurably)});
+    statements.push_back({.sql = "COMMIT"});
+    const auto results = co_await send(std::move(statements));
+    if (results.back()) {
+      if (!writes->source_table.empty()) source_table_ = writes->source_table;
+      co_return std::optional<Rejection>();
+    }
+
+    // COMMIT can fail for a message too, because it checks deferred constraints.
+    ConnectorError error = results.back().error();
+    const bool in_progress = results.size() - 1 == progress_at || messages.empty();
+    if (auto rejection = rejection_of_error(error, messages.size()); rejection && !in_progress)
+      co_return co_await roll_back(*std::move(rejection));
+
+    if (error.code == Code::database) error.code = in_progress ? Code::progress_table : Code::statement;
+    co_return error;
+  }
+
+ private:
+  struct Writes {
+    std::vector<Statement> statements = {};
+    std::string source_table = {};  // of all events
+  };
+  using WritesOrRejection = tl::expected<Writes, Rejection>;
+
+  static tl::unexpected<Rejection> too_many() {
+    return tl::unexpected(Rejection{.reason = "the statements are too large", .blames_message = false});
+  }
+
+  // The longest that one statement may take. An operator who expects slow ones raises leaseSeconds.
+  std::int64_t timeout_seconds() const {
+    return std::clamp<std::int64_t>(settings_.lease_seconds, 60, 86'400);
+  }
+
+  ConnectionOptions connection_options() const {
+    // A former leader may be cut off while it has the progress rows locked. A live worker is idle in a
+    // transaction only while it builds statements.
+    return {.application_name = "queen sink " + connector_,
+            .settings = {{"idle_in_transaction_session_timeout", "20s"},
+                         {"statement_timeout", fmt::format("{}s", timeout_seconds())},
+                         {"array_nulls", "on"},
+                         {"xmloption", "content"},
+                         {"jit", "off"}}};
+  }
+
+  // The name is only for people to read, so it must never make a transaction fail.
+  std::string storable_name(std::string_view name) const {
+    std::string out = to_valid_utf8(name);
+    std::ranges::replace_if(out, [this](char c) { return c == '\0' || (!is_utf8_ && (c & 0x80) != 0); }, '?');
+    return out;
+  }
+
+  Statement on_progress(std::string_view sql, SqlRow parameters) const {
+    return {.sql = fmt::format(fmt::runtime(sql), quote_table(settings_.progress_table)),
+            .parameters = std::move(parameters)};
+  }
+
+  Statement store_progress(std::span<const ProgressRow> rows) const {
+    ArrayParameter uuids, applied, last_offsets, newest;
+    for (const auto& [partition, progress] : rows) {
+      uuids.add(partition->uuid.str());
+      applied.add(progress.applied.text());
+      last_offsets.add(std::to_string(progress.last_offset));
+      std::string instant;
+      append_iso_micros(instant, progress.newest_us);
+      newest.add(instant);
+    }
+    return on_progress(kStoreProgress,
+                       {connector_, uuids.take(), applied.take(), last_offsets.take(), newest.take()});
+  }
+
+  WritesOrRejection run_statement_for(std::span<const SinkMessage> messages) const {
+    Writes out;
+    std::size_t bytes = 0;
+    for (const SinkMessage& message : messages) {
+      if (bytes > kSinkStatementBytesMax) return too_many();
+      auto parameters = parameters_of(message, params_);
+      if (!parameters) return tl::unexpected(Rejection{.reason = std::move(parameters.error())});
+
+      bytes += settings_.statement.size();
+      for (const SqlValue& value : *parameters) bytes += sizeof value + (value ? value->size() : 0);
+      out.statements.push_back({.sql = settings_.statement, .parameters = *std::move(parameters)});
+    }
+    return out;
+  }
+
+  WritesOrRejection change_table_for(std::span<const SinkMessage> messages) const {
+    Writes out;
+    ChangeStatements statements(table_);
+    for (const SinkMessage& message : messages) {
+      if (statements.sql_bytes() > kSinkStatementBytesMax) return too_many();
+      auto change = change_of(message, settings_.mode, table_);
+      if (!change) return tl::unexpected(Rejection{.reason = std::move(change.error())});
+
+      if (out.source_table.empty()) out.source_table = change->source_table;
+      if (out.source_table != change->source_table)
+        return tl::unexpected(Rejection{.reason = "the events are of several tables"});
+      statements.add(*change);
+    }
+
+    out.statements = statements.finish();
+    return out;
+  }
+
+  // The first event that the sink writes to a target decides which table's events the target takes.
+  Task<ConnectorResult<std::optional<Rejection>>> claim_source_table(const std::string& source_table) {
+    Uuid id;
+    const std::uint64_t hash = xxh3_64(quote_table(settings_.table));
+    for (std::size_t i = 0; i < sizeof hash; ++i) id.bytes[i] = static_cast<std::uint8_t>(hash >> (8 * i));
+
+    const std::string name = storable_name(source_table);
+    Statement claim = on_progress(kClaimSourceTable, {connector_, id.str(), name});
+    const auto rows = co_await connection_->query(std::move(claim), 1);
+    if (!rows) co_return rows.error();
+    if (rows->size() == 1 && rows->front()[0] == name) co_return std::optional<Rejection>();
+
+    co_return std::optional(Rejection{
+        .reason = fmt::format(
+            "the event is of {}, and the sink has written those of another table. Give each table "
+            "its own queue or, if it was renamed: DELETE FROM {} WHERE sink = {} AND partition_id IS NULL",
+            name, quote_table(settings_.progress_table), quote_literal(connector_))});
+  }
+
+  // The result is not empty.
+  Task<std::vector<ConnectorResult<std::uint64_t>>> send(std::vector<Statement> statements) {
+    // The server's own timeout comes first, and says more.
+    for (Statement& statement : statements) statement.timeout_us = (timeout_seconds() + 10) * kSecondUs;
+    return connection_->execute_all(std::move(statements));
+  }
+
+  Task<Done> run_all(std::vector<Statement> statements) {
+    const auto results = co_await send(std::move(statements));
+    if (!results.back()) co_return results.back().error();
+    co_return {};
+  }
+
+  Task<ConnectorResult<std::optional<Rejection>>> roll_back(Rejection rejection) {
+    const auto ended = co_await connection_->execute({.sql = "ROLLBACK"});
+    if (!ended) co_return ended.error();
+    co_return std::optional(std::move(rejection));
+  }
+
+  const std::string connector_;
+  const SinkSettings& settings_;
+  const std::unique_ptr<Connection> connection_;
+  std::vector<Param> params_;
+  bool is_utf8_ = true;
+
+  TargetTable table_;
+  SqlValue table_version_;    // at which `table_` was read
+  std::string source_table_;  // whose events this session has committed
+};
+
+}  // namespace
+
+std::unique_ptr<SinkDatabase> make_sink_database(std::string_view connector, const SinkSettings& settings,
+                                                 const Connect& connect) {
+  return std::make_unique<PqSinkDatabase>(connector, settings, connect);
+}
+
+}  // namespace queen::postgres

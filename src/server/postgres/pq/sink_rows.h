@@ -1,0 +1,69 @@
+// What a message asks a sink to do to its table, with the values in PostgreSQL's text form. No I/O.
+//
+// The values are not passed through jsonb, which would reformat a `json` column, refuse its \u0000, turn -0
+// into 0, and read the document `null` as NULL.
+#pragma once
+
+#include <array>
+#include <map>
+
+#include "json/reader.h"
+#include "postgres/pq/connection.h"
+#include "postgres/sink/database.h"
+#include "postgres/sink/params.h"
+
+namespace queen::postgres {
+
+struct TargetColumn {
+  enum class Kind : std::uint8_t { plain, json, bytes, composite };
+
+  std::string name;
+  // The base type as SQL, without a length. A cast with a length would cut a long value off, whereas the
+  // assignment to the column fails.
+  std::string type;
+  Kind kind = Kind::plain;  // for an array, that of its elements
+  bool is_array = false;
+  char delimiter = ',';  // between the elements of an array
+  bool not_null = false;
+  bool always_identity = false;    // GENERATED ALWAYS AS IDENTITY, which no UPDATE can set
+  bool equates_spellings = false;  // different texts can be equal, as `bob` and `Bob` are in a citext
+};
+
+// The table of a sink. Columns are named by their index in `columns`.
+struct TargetTable {
+  TableName name;
+  std::vector<TargetColumn> columns;  // without generated ones
+  std::map<std::string, std::size_t, std::less<>> by_name;
+  std::vector<std::size_t> key;  // ascending; empty in the mode `append`
+  std::vector<std::pair<std::size_t, Param::Kind>> metadata;
+};
+
+using ColumnValues = std::map<std::size_t, SqlValue>;
+
+struct RowChange {
+  enum class Action : std::uint8_t {
+    insert,
+    upsert,
+    update,  // does nothing if there is no such row
+    remove,  // `values` has only the key
+    remove_all,
+  };
+  Action action = Action::insert;
+  ColumnValues values = {};
+  ColumnValues old_key = {};      // not empty if the row has had another key until now
+  std::string source_table = {};  // in the mode `cdc`
+};
+
+// The error says why a message is unusable, without any of its values.
+template <class T>
+using Usable = tl::expected<T, std::string>;
+
+// `mode` is not `sql`.
+Usable<RowChange> change_of(const SinkMessage& message, SinkMode mode, const TargetTable& table);
+// For the mode `sql`.
+Usable<SqlRow> parameters_of(const SinkMessage& message, std::span<const Param> params);
+
+// Appends an element to the text form of an array.
+void append_array_element(std::string& out, const SqlValue& value);
+
+}  // namespace queen::postgres

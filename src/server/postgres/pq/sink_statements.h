@@ -1,0 +1,57 @@
+// Turns a sink's changes into few statements. No I/O.
+//
+// Consecutive changes with the same action and columns, and with different keys, become one statement whose
+// parameters are an array of text for each column. A statement's text thus depends only on the columns.
+#pragma once
+
+#include <set>
+
+#include "postgres/pq/sink_rows.h"
+
+namespace queen::postgres {
+
+// Builds the text form of an array, for a parameter.
+class ArrayParameter {
+ public:
+  void add(const SqlValue& value) {
+    if (text_.size() > 1) text_ += ',';
+    append_array_element(text_, value);
+  }
+  std::string take() { return std::exchange(text_, "{") += '}'; }
+
+ private:
+  std::string text_ = "{";
+};
+
+class ChangeStatements {
+ public:
+  // `table` outlives this object.
+  explicit ChangeStatements(const TargetTable& table) : table_(table) {}
+
+  void add(const RowChange& change);
+  // Returns the size of the SQL so far, without parameters.
+  std::size_t sql_bytes() const { return sql_bytes_; }
+  // Returns statements that have the effect of the changes in their order.
+  std::vector<Statement> finish();
+
+ private:
+  void add_to_set(RowChange::Action action, const ColumnValues& values);
+  void move_row(const RowChange& change);
+  void end_set();
+  void emit(Statement statement);
+
+  std::string set_sql() const;
+  std::string assignments() const;
+
+  const TargetTable& table_;
+  std::vector<Statement> statements_;
+  std::size_t sql_bytes_ = 0;
+
+  // The changes that have no statement yet.
+  RowChange::Action action_ = RowChange::Action::insert;
+  std::vector<std::size_t> columns_;
+  std::vector<ArrayParameter> arrays_;  // one for each of `columns_`
+  std::set<SqlRow> keys_;
+};
+
+}  // namespace queen::postgres

@@ -1,0 +1,93 @@
+// What a sink needs from PostgreSQL. The rules (sink.cc) know no SQL, so that a model can stand in for the
+// database.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/async/task.h"
+#include "base/ids.h"
+#include "postgres/model/error.h"
+#include "postgres/sink/progress.h"
+
+namespace queen::postgres {
+
+// A partition of the sink's queue. Its UUID, with the connector's name, is the key of its progress row.
+struct SinkPartition {
+  Uuid uuid;
+  std::uint64_t pid = 0;
+  std::string name;
+};
+
+struct SinkMessage {
+  const SinkPartition* partition = nullptr;
+  std::uint64_t offset = 0;
+  std::int64_t created_us = 0;
+  std::string_view transaction_id;
+  // JSON text, which is `null` for a message without a value. If `is_binary`, the bytes of a value that is
+  // not JSON.
+  std::string_view payload;
+  bool is_binary = false;
+};
+
+struct ProgressRow {
+  const SinkPartition* partition = nullptr;
+  Progress progress;
+};
+
+// Why a transaction was rolled back, if fewer messages or another attempt may succeed.
+struct Rejection {
+  std::string reason;  // has no value of a row
+  // One of the messages cannot be written as it is. If false, there were too many at once, or the transaction
+  // has conflicted with another.
+  bool blames_message = true;
+};
+
+struct SinkKeyColumn {
+  std::string name;
+  bool equates_spellings = false;  // different texts can be equal
+};
+
+// One session of a sink with its database. It is used on one executor, on which its tasks end, and for one
+// task at a time. After an error, the session is not used further, and the server rolls back what it has left
+// open. Arguments are borrowed until a task ends.
+class SinkDatabase {
+ public:
+  virtual ~SinkDatabase() = default;
+
+  virtual Task<Done> connect() = 0;
+  // Makes the task that is waiting, and every later one, fail. A commit that is in progress may still
+  // succeed.
+  virtual void close() = 0;
+
+  // Returns what keeps the sink from running: tables, columns, keys and privileges. Changes nothing.
+  virtual Task<ConnectorResult<std::vector<ConnectorError>>> check() = 0;
+  // Fails with the first problem that check() would return. Otherwise creates the progress table if need be.
+  // Call it before begin().
+  virtual Task<Done> prepare() = 0;
+  // Returns the columns by which the sink finds a row, once it is prepared.
+  virtual std::vector<SinkKeyColumn> key() const { return {}; }
+
+  // Begins a transaction, and locks the progress row of each partition, in the given order. It waits for a
+  // transaction that has locked or inserted such a row, and inserts an empty row if there is none. Returns
+  // what the rows have once they are locked, in the same order. No partition occurs twice.
+  virtual Task<ConnectorResult<std::vector<Progress>>> begin(
+      std::span<const SinkPartition* const> partitions) = 0;
+  // Ends the transaction: writes the messages, with the effect of writing them one by one in this order,
+  // stores `progress` in rows that begin() has locked, and commits durably. Either list may be empty. After a
+  // Rejection the transaction is rolled back, and the session can begin another. After an error, the
+  // transaction may or may not have committed.
+  virtual Task<ConnectorResult<std::optional<Rejection>>> commit(std::span<const SinkMessage> messages,
+                                                                 std::span<const ProgressRow> progress) = 0;
+};
+
+// Makes a session that is not yet connected.
+using MakeSinkDatabase = std::function<std::unique_ptr<SinkDatabase>()>;
+
+}  // namespace queen::postgres

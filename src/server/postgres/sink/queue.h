@@ -1,0 +1,56 @@
+// A sink's side of the broker: pops, acks and leases of its consumer group.
+#pragma once
+
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "postgres/sink/batch.h"
+
+namespace queen::postgres {
+
+// What one pop has leased.
+struct SinkLease {
+  Uuid id;
+  broker::PopResponse response;             // owns the messages, and counts their memory
+  std::vector<LeasedPartition> partitions;  // in the order of their ids
+};
+
+// Shared by the workers of a run, on its executor. Arguments are borrowed until a task ends.
+class SinkQueue {
+ public:
+  SinkQueue(Context& context, const SinkSettings& settings) : context_(context), settings_(settings) {}
+
+  // Releases the leases that earlier runs have left. Call it before the first pop.
+  Task<Done> release_abandoned();
+  // Renews the leases from pop() until the run stops.
+  Task<void> renew_leases();
+
+  // Leases a batch, which may be empty. Pass the result to finish().
+  Task<ConnectorResult<SinkLease>> pop(bool wait);
+  // Acks what write_batch() has written, and makes its dead letters. A held partition stays leased. Removes
+  // from the lease the partitions that have been acked to their end.
+  Task<Done> ack(SinkLease& lease);
+  // Stops renewing the lease, and releases its partitions without waiting.
+  void finish(SinkLease& lease);
+
+  // These succeed also if the lease has ended.
+  Task<Done> extend(Uuid lease, Pid pid, std::int64_t seconds);
+  Task<Done> release(Uuid lease, std::vector<Pid> pids);
+
+  // Returns the group's cursor, unless the partition or the group is gone.
+  std::optional<store::CursorRow> cursor(Pid pid) const;
+
+ private:
+  const store::Group* find_group(const store::TypedView& view) const;
+  Task<Done> admit(const request::RequestSummary& summary);
+  std::vector<LeasedPartition> describe(const SinkLease& lease) const;
+  Task<ConnectorResult<machine::AckOutcome>> submit_ack(std::vector<machine::AckItem> items);
+  Task<Done> dead_letter(Uuid lease, const LeasedPartition& leased);
+
+  Context& context_;
+  const SinkSettings& settings_;
+  std::map<Uuid, std::int64_t> renewed_at_;  // the monotonic time, for each lease that a worker is writing
+};
+
+}  // namespace queen::postgres

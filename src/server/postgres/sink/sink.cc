@@ -1,0 +1,215 @@
+// Writing each message to PostgreSQL exactly once.
+//
+// The problem. The broker and the database share no transaction, and the broker delivers at least once. A
+// message comes again after a lost ack, a lost response to a commit, a change of leader or a seek back. A
+// worker that has lost its lease may not know it, and may still be writing. Nor does an offset alone name a
+// message: a redrive delivers an old offset that was never written, and a restored broker gives the offsets
+// that it has lost to new messages.
+//
+// The rule. The database alone decides what is new. It has a progress row for each partition (progress.h),
+// with the set `applied` of written offsets and the newest createdAt that the sink has met. A worker repeats:
+//
+//   1. Pop.
+//   2. Begin, and lock the progress rows of the popped partitions, in the order of their ids.
+//   3. For each message: if it is newer than the row, remove its offset and all above from `applied`. Then
+//   skip it
+//      if `applied` has its offset, and otherwise write it and add the offset.
+//   4. Commit the messages together with the rows, durably.
+//   5. Ack.
+//
+// Why it is safe. A message is in the database exactly if its offset is in `applied`, because one transaction
+// writes both. It is acked only after that, so none is lost. Two workers with the same message meet at the
+// lock in step 2, also if both insert the row, and the second reads what the first has committed. So leases
+// only save work: one may expire, or be released by a successor, at any time. A worker that does not know
+// whether it has committed needs no answer either, since the next delivery finds it in the row.
+//
+// Within a partition createdAt never falls as the offset rises. A message that is newer than all that the
+// sink has met is therefore above them, and step 3 removes nothing, unless the broker was restored and
+// `applied` describes messages that no longer exist. This trusts that the restored broker's clock is past the
+// times of those messages. The row's key has the partition's UUID, so a partition that is created again, one
+// with a reused id, and one of another tenant or broker all have rows of their own.
+//
+// Only a message that the database refuses by itself becomes a dead letter (batch.cc). It stays out of
+// `applied`, so a redrive writes it. Any other error ends the run, and the lease is released without a
+// failure or an expiry, which are what retryLimit and maxDeliveries count. In the mode `cdc` the partition is
+// held instead (holds.h), because a redrive would write an old row over a newer one.
+//
+// A database that loses commits, as a lagging standby does when it is promoted, loses rows and progress
+// together. The broker has the acks, so it delivers nothing again until an operator seeks back.
+#include "postgres/sink/sink.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/time_units.h"
+#include "postgres/model/stored.h"
+#include "postgres/sink/holds.h"
+
+namespace queen::postgres {
+namespace {
+
+constexpr std::int64_t kSinkDrainingPauseUs = 100 * kMsUs;
+constexpr std::int64_t kLayoutCheckUs = 10 * kSecondUs;
+
+// The events of one row of the target must be in one partition. Otherwise they have no order, and an earlier
+// `d` could remove the new row. A source chooses the partition by the text of some columns. So those must be
+// in the key, and equal keys must have equal texts.
+Done check_layout(const SourceTable& table, std::string_view source, std::span<const SinkKeyColumn> key) {
+  const auto loose = std::ranges::find_if(key, &SinkKeyColumn::equates_spellings);
+  if (loose != key.end() && table.partition_by.kind != PartitionBy::Kind::single)
+    return ConnectorError{
+        Code::partition_by,
+        fmt::format("the key column {} takes different texts as equal, and the source {} puts those into "
+                    "different partitions, so the events of a row have no order; make the column text with "
+                    "the default collation in the sink's table",
+                    loose->name, source)};
+
+  for (const std::string& column : table.partition_by.columns) {
+    if (std::ranges::find(key, column, &SinkKeyColumn::name) != key.end()) continue;
+    return ConnectorError{
+        Code::partition_by,
+        fmt::format("the source {} partitions {} by the column {}, which is not in the sink's key, so "
+                    "the events of a row have no order; give the table another partitionBy and queue",
+                    source, table.table.text(), column)};
+  }
+  return {};
+}
+
+class SinkRun {
+ public:
+  SinkRun(const Context& context, const SinkSettings& settings, const MakeSinkDatabase& make_database)
+      : context_(context), settings_(settings), make_database_(make_database) {
+    context_.stop = halt_.get_token();
+  }
+
+  void halt() { halt_.request_stop(); }
+
+  Task<Done> run() {
+    std::vector<Task<void>> tasks;
+    tasks.push_back(halt_after(start_and_work()));
+    tasks.push_back(halt_after(holds_.retry()));
+    tasks.push_back(queue_.renew_leases());
+    co_await when_all(std::move(tasks));
+
+    holds_.clear();
+    co_return result_;
+  }
+
+ private:
+  // A session that is closed when the run halts.
+  struct Session {
+    struct Close {
+      SinkDatabase& database;
+      void operator()() const { database.close(); }
+    };
+
+    Session(std::unique_ptr<SinkDatabase> made, const std::stop_token& stop)
+        : database(std::move(made)), on_stop(stop, Close{*database}) {}
+
+    Task<Done> open() const {
+      if (Done connected = co_await database->connect(); !connected) co_return connected;
+      co_return co_await database->prepare();
+    }
+
+    std::unique_ptr<SinkDatabase> database;
+    std::stop_callback<Close> on_stop;
+  };
+
+  // The first error is the run's. Later ones only follow from the halt.
+  Task<void> halt_after(Task<Done> task) {
+    Done done = co_await task;
+    if (!context_.stopping()) result_ = std::move(done);
+    halt();
+  }
+
+  // Nothing is popped until every worker has a session, so no lease is taken while the database is away.
+  Task<Done> start_and_work() {
+    std::vector<std::unique_ptr<Session>> sessions;
+    for (std::uint32_t i = 0; i < settings_.workers; ++i) {
+      sessions.push_back(std::make_unique<Session>(make_database_(), context_.stop));
+      if (Done opened = co_await sessions.back()->open(); !opened) co_return opened;
+    }
+    if (Done released = co_await queue_.release_abandoned(); !released) co_return released;
+
+    std::vector<Task<void>> workers;
+    workers.reserve(sessions.size());
+    for (const auto& session : sessions) workers.push_back(halt_after(work(*session->database)));
+    co_await when_all(std::move(workers));
+    co_return {};
+  }
+
+  Task<Done> work(SinkDatabase& database) {
+    // An earlier error stays visible until a batch is written or the queue is found empty. The first pop does
+    // not wait, so that this is soon known.
+    for (bool wait = false; !context_.stopping(); wait = true) {
+      auto lease = co_await queue_.pop(wait);
+      if (!lease) co_return lease.error();
+
+      Done done = co_await write_and_ack(database, *lease);
+      queue_.finish(*lease);
+      if (!done) co_return done;
+      if (holds_.empty() && !context_.stopping()) context_.enter(Phase::running);
+
+      // Pops do not wait on a node that is shutting down.
+      if (lease->partitions.empty() && context_.broker.draining())
+        co_await context_.pause(kSinkDrainingPauseUs);
+    }
+    co_return {};
+  }
+
+  Task<Done> write_and_ack(SinkDatabase& database, SinkLease& lease) {
+    if (lease.partitions.empty()) co_return {};
+    if (Done checked = check_sources(database); !checked) co_return checked;
+
+    Done written = co_await write_batch(context_, settings_, database, *memory_, lease.partitions);
+    // What has been committed is acked even after an error, or a lasting error would repeat it without end.
+    Done acked = co_await queue_.ack(lease);
+    if (!written) co_return written;
+    if (!acked) co_return acked;
+    co_return co_await holds_.add(lease);
+  }
+
+  // A source may be put at any time, so this is repeated while there are messages.
+  Done check_sources(const SinkDatabase& database) {
+    const std::int64_t now_us = context_.clock().mono_us();
+    if (settings_.mode != SinkMode::cdc || now_us < next_layout_check_us_) return {};
+
+    for (const StoredConnector& connector :
+         connectors_of_queue(context_.broker, context_.tenant, settings_.queue)) {
+      if (connector.source() == nullptr) continue;
+      for (const SourceTable& table : connector.source()->tables) {
+        if (table.queue != settings_.queue) continue;
+        if (Done checked = check_layout(table, connector.name, database.key()); !checked) return checked;
+      }
+    }
+    next_layout_check_us_ = now_us + kLayoutCheckUs;
+    return {};
+  }
+
+  std::stop_source halt_;
+  Context context_;  // its token is that of `halt_`
+  const SinkSettings& settings_;
+  const MakeSinkDatabase& make_database_;
+  const std::shared_ptr<broker::HeldAccount> memory_ =
+      context_.broker.admin().held_memory().account(context_.tenant);
+  SinkQueue queue_{context_, settings_};
+  SinkHolds holds_{context_, queue_};
+  std::int64_t next_layout_check_us_ = INT64_MIN;
+  Done result_;
+};
+
+}  // namespace
+
+Task<Done> run_sink(Context& context, const Document& document, const MakeSinkDatabase& make_database) {
+  SinkRun run(context, std::get<SinkSettings>(document.settings), make_database);
+  const std::stop_callback on_stop(context.stop, [&run] { run.halt(); });
+  co_return co_await run.run();
+}
+
+Task<ConnectorResult<std::vector<ConnectorError>>> check_sink(SinkDatabase& database) {
+  if (const Done connected = co_await database.connect(); !connected) co_return connected.error();
+  co_return co_await database.check();
+}
+
+}  // namespace queen::postgres
