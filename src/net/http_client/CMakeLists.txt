@@ -1,7 +1,8 @@
 queen_add_module(http_client
   client.cc
   link_local.cc
-  supervisor.cc)
+  supervisor.cc
+  system_bundle.cc)
 target_link_libraries(queen_http_client
   PUBLIC queen_base
   PRIVATE CURL::libcurl)

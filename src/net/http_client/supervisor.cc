@@ -7,6 +7,7 @@
 
 #include "http_client/detail/options.h"
 #include "http_client/link_local.h"
+#include "http_client/system_bundle.h"
 
 namespace queen::http_client {
 namespace {
@@ -16,16 +17,6 @@ constexpr long kStreamUploadBufferBytes = 256 << 10;
 
 // Holds certificates by the hash of their subject, which OpenSSL looks up when it needs them.
 constexpr const char* kSystemCaDirectory = "/etc/ssl/certs";
-
-// Returns the path of the operating system's PEM file, or an empty string if it has none.
-std::string find_system_bundle() {
-  for (const char* bundle : {"/etc/ssl/certs/ca-certificates.crt",  // Debian, Ubuntu, Arch
-                             "/etc/pki/tls/certs/ca-bundle.crt",    // Red Hat, Amazon Linux
-                             "/etc/ssl/ca-bundle.pem",              // SUSE
-                             "/etc/ssl/cert.pem"})
-    if (::access(bundle, R_OK) == 0) return bundle;
-  return "";
-}
 
 void set_url_rules(Options& options, Redirects redirects, std::string_view url) {
   if (redirects == Redirects::never) {

@@ -1,0 +1,37 @@
+#include "postgres/pq/network.h"
+
+#include "postgres/pq/driver.h"
+
+namespace queen::postgres {
+
+struct Network::State {
+  State(NetworkSettings given, Clock& clock) : settings(std::move(given)), loop(clock) {}
+
+  const NetworkSettings settings;
+  EventLoop loop;
+  const std::unique_ptr<Driver> driver = make_driver(loop);
+};
+
+Network::Network(NetworkSettings settings, Clock& clock)
+    : state_(std::make_unique<State>(std::move(settings), clock)) {}
+
+// The tasks that stop() discards may own connections, which need the driver.
+Network::~Network() {
+  state_->loop.stop();
+}
+
+Executor& Network::executor() {
+  return state_->loop;
+}
+
+const NetworkSettings& Network::settings() const {
+  return state_->settings;
+}
+
+std::unique_ptr<Connection> Network::connection(const ConnectionSettings& settings, Reach reach,
+                                                ConnectionOptions options) {
+  return state_->driver->connection(
+      {.settings = settings, .reach = reach, .options = std::move(options), .network = state_->settings});
+}
+
+}  // namespace queen::postgres

@@ -1,0 +1,69 @@
+// The thread on which all connectors of a node run, and their connections to PostgreSQL.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/async/executor.h"
+#include "postgres/pq/connection.h"
+
+namespace queen::postgres {
+
+// False in a build without libpq, where open() of every connection fails with kNoLibpq.
+bool has_libpq();
+inline constexpr std::string_view kNoLibpq =
+    "this build of Queen has no PostgreSQL connectors, because it was made without libpq; use the build for "
+    "x86-64";
+
+// Who has chosen the host of a connection.
+enum class Reach : std::uint8_t {
+  administrator,  // any host, except link-local addresses and those of the clouds' metadata services
+  tenant,         // of these, only what NetworkSettings::tenant_hosts lists
+};
+
+struct NetworkSettings {
+  // QUEEN_CONNECTORS_ROW_MAX_BYTES: the largest row or message that a server may send.
+  std::size_t row_bytes_max = 16 << 20;
+  // QUEEN_CONNECTORS_HOSTS. Each entry passes is_host_pattern(). Empty = tenants reach nothing.
+  std::vector<std::string> tenant_hosts = {};
+  // The authorities for `verify-full` without `sslRootCert`. Empty = those of the system.
+  std::string ca_file = {};
+};
+
+// A pattern is a name, an address, `*.` before a domain, or `*`. It may end in `:port`, and an IPv6 address
+// is then in brackets. Without a port it matches every port.
+bool is_host_pattern(std::string_view pattern);
+
+// Returns why a connector may not use this host, or nothing if it may. It also refuses what is neither a name
+// nor an address, such as a socket's path or a list. It resolves nothing: Connection::open() checks the
+// addresses of a name.
+std::optional<std::string> egress_refusal(const ConnectionSettings& connection, Reach reach,
+                                          const NetworkSettings& settings);
+
+// Thread-safe. It must outlive its connections.
+class Network {
+ public:
+  Network(NetworkSettings settings, Clock& clock);
+  // Stops the executor.
+  ~Network();
+
+  // Its thread, `queen-pg`, starts with the first call of post(), defer() or post_at(). stop() discards the
+  // tasks that wait for a connection; the connections may then be destroyed on any thread.
+  Executor& executor();
+  const NetworkSettings& settings() const;
+
+  // The result is not yet open.
+  std::unique_ptr<Connection> connection(const ConnectionSettings& settings, Reach reach,
+                                         ConnectionOptions options);
+
+ private:
+  struct State;
+  std::unique_ptr<State> state_;
+};
+
+}  // namespace queen::postgres
