@@ -24,11 +24,11 @@ queen_use_profile(queen
 
 queen_reuse_headers(broker_headers
   queen queen_advice queen_api queen_app queen_broker queen_catalog queen_cli queen_cli_commands
-  queen_kafka queen_ops queen_placement queen_proxy queen_request queen_sink)
+  queen_kafka queen_ops queen_placement queen_postgres queen_proxy queen_request queen_sink)
 if(BUILD_TESTING)
   queen_reuse_headers(broker_test_headers
-    advice_tests api_tests app_tests broker_tests catalog_tests kafka_tests ops_tests placement_tests proxy_tests
-    request_tests sink_tests)
+    advice_tests api_tests app_tests broker_tests catalog_tests kafka_tests ops_tests placement_tests postgres_tests
+    proxy_tests request_tests sink_tests)
 endif()
 
 # The loader searches the libraries in order for every symbol. Protobuf's target lists about 80 that the programs do not

@@ -285,3 +285,24 @@ groups:
         annotations:
           summary: 'Records of {{ $labels.queue }} were removed before they reached the bucket.'
           runbook: docs/operations/runbook.md#queensinklostrecords
+
+  - name: queen-postgres
+    rules:
+      # A source that is disabled or has failed reports this too. Keep the threshold well below the free space of the
+      # database's disk, and below its max_slot_wal_keep_size.
+      - alert: QueenPostgresSlotLag
+        expr: max by (cluster, tenant, connector) (queen_pg_source_slot_lag_bytes) > 1024 * 1024 * 1024
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The slot of {{ $labels.connector }} keeps {{ $value | humanize1024 }}B of WAL on the disk of its database.'
+          runbook: docs/operations/runbook.md#queenpostgresslotlag
+
+      # A new leader shows no error until its first attempt has failed, so this looks back over a minute.
+      - alert: QueenConnectorFailing
+        expr: max by (cluster, tenant, connector) (max_over_time(queen_pg_connector_failing[1m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The connector {{ $labels.connector }} has had an error for 10 minutes.'
+          runbook: docs/operations/runbook.md#queenconnectorfailing

@@ -466,3 +466,33 @@ tests:
         eval_time: 72m
         exp_samples:
           - {labels: '{cluster="a", queue="orders"}', value: 1}
+
+  # The leader changes in minute 10.
+  - name: QueenPostgresSlotLag
+    interval: 1m
+    input_series:
+      - {series: 'queen_pg_source_slot_lag_bytes{cluster="a", instance="n1", connector="shop"}', values: 0x4 2000000000x4 stale}
+      - {series: 'queen_pg_source_slot_lag_bytes{cluster="a", instance="n2", connector="shop"}', values: _x10 2000000000x10}
+      - {series: 'queen_pg_source_slot_lag_bytes{cluster="a", instance="n2", connector="small"}', values: 1000000000x20}
+      - {series: 'queen_pg_source_slot_lag_bytes{cluster="a", instance="n2", connector="burst"}', values: 5000000000x8 0x11}
+    alert_rule_test:
+      - {alertname: QueenPostgresSlotLag, eval_time: 14m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenPostgresSlotLag", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{cluster="a", connector="shop"}', value: 1}
+
+  - name: QueenConnectorFailing
+    interval: 1m
+    input_series:
+      - {series: 'queen_pg_connector_failing{cluster="a", instance="n1", connector="shop"}', values: 0x4 1x4 stale}
+      - {series: 'queen_pg_connector_failing{cluster="a", instance="n2", connector="shop"}', values: _x10 1x10}
+      - {series: 'queen_pg_connector_failing{cluster="a", instance="n2", connector="repaired"}', values: 1x7 0x12}
+    alert_rule_test:
+      - {alertname: QueenConnectorFailing, eval_time: 14m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenConnectorFailing", alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{cluster="a", connector="shop"}', value: 1}

@@ -15,6 +15,7 @@
 #include "dashboard/dashboard.h"
 #include "ops/ops.h"
 #include "ops/recovery_routes.h"
+#include "postgres/service/routes.h"
 #include "query/state/encryption_keys.h"
 #include "s3/directory.h"
 #include "s3/object_store.h"
@@ -50,6 +51,7 @@ class Event {
 constexpr std::int64_t kHttpDrainUs = 60'000'000;  // the maximum request deadline
 constexpr std::int64_t kResignUs = 4'000'000;      // Cluster::resign() takes at most 3 s
 constexpr std::int64_t kHandOverUs = 15'000'000;
+constexpr std::int64_t kStopConnectorsUs = 3'000'000;
 // The grace period before a restart. It is short because the broker has stopped, so nothing can complete.
 constexpr std::int64_t kRestartGraceUs = 500'000;
 constexpr std::int64_t kSinkRegistrationWaitUs = 5'000'000;
@@ -83,6 +85,7 @@ Node::~Node() {
   if (server_) server_->stop();
   if (kafka_.server) kafka_.server->stop();
   if (kafka_.executor) kafka_.executor->stop();
+  if (connectors_) connectors_->network.executor().stop();
 }
 
 Status Node::start(std::function<void()> request_stop) {
@@ -100,6 +103,7 @@ Status Node::start(std::function<void()> request_stop) {
   if (auto status = start_proxy(); !status) return status;
   start_sink();
   start_backups();
+  start_connectors();
   serve();
   brokers_.start(
       [this] { request_restart(Restart::by_supervisor, "the process exits to release a replica"); });
@@ -272,6 +276,14 @@ void Node::start_backups() {
   });
 }
 
+// After the sink, whose rows must precede the messages of a source in the log.
+void Node::start_connectors() {
+  connectors_.emplace(settings_, clock_, random_, log_sink_, proxy_ ? &proxy_->connector_plans() : nullptr);
+  brokers_.add_service([this](std::size_t, broker::Broker& replica, Executor*) {
+    return connectors_->service.attach(replica);
+  });
+}
+
 // Runs on a dedicated thread because a trim takes time proportional to the heap size.
 Task<void> Node::watch_heap(Job& job) {
   constexpr std::int64_t kNearLimitIntervalUs = 3'000'000;
@@ -372,12 +384,14 @@ void Node::start_api(auth::RouteTable& routes) {
   api.port = server_->port();
   api.placement = brokers_.agent();
   api.relay = brokers_.relay();
+  api.connectors = &connectors_->hooks;
   const auto& raft = settings_.broker.raft;
   api.founds_alone = raft && !raft->join && raft->peers.size() <= 1;
   if (sink_) api.decoder = catalog::value_decoder(*sink_);
   std::vector<api::Route> table = api::api_routes();
   std::ranges::move(catalog::routes(sink_.get()), std::back_inserter(table));
   std::ranges::move(advice::routes(sink_.get()), std::back_inserter(table));
+  std::ranges::move(postgres::routes(connectors_->service, settings_.connectors), std::back_inserter(table));
   if (proxy_) table.push_back(proxy::client_token_route());
   api_.emplace(routes, std::move(table),
                api::Api::Parts{settings_.groups.tenants, clock_, random_, parsers_, std::move(api),
@@ -400,7 +414,7 @@ void Node::serve() {
            (brokers_.relay()
                 ? ops::placement_metrics(*brokers_.agent()->view()) + brokers_.relay()->metrics_text()
                 : std::string()) +
-           connection_metrics() +
+           connection_metrics() + connectors_->service.metrics_text(settings_.broker.metrics.series_max) +
            (sink_ ? sink_->metrics_text() + lake_reader_->metrics_text() : std::string()) +
            (proxy_ ? proxy_->metrics_text() : std::string()) +
            (kafka_.service ? kafka_.service->metrics_text() : std::string());
@@ -447,6 +461,7 @@ void Node::stop() {
   const auto sink_drained = std::make_shared<Event>();
   if (sink_) sink_->drain([sink_drained] { sink_drained->set(); });
   const bool restart = restart_ != Restart::none;
+  stop_connectors(restart ? kRestartGraceUs : kStopConnectorsUs);
   resign();
   hand_over_ephemeral(restart ? kRestartGraceUs : kHandOverUs);
   security_.stop();  // before the drain, which would wait for the requests that wait for the JWKS
@@ -467,12 +482,20 @@ void Node::stop() {
   if (kafka_.server) kafka_.server->stop();
   server_->stop();  // stop the handlers before their dependencies
   if (kafka_.executor) kafka_.executor->stop();
+  connectors_->network.executor().stop();
   parser_threads_.stop();
   backups_->stop();
   if (lake_executor_) lake_executor_->stop();  // before the brokers, in whose logs its reads continue
   brokers_.stop();
   sink_.reset();
   shutdown_.info("stopped", {{"ms", (clock_.mono_us() - signal_at) / 1000}});
+}
+
+// Frees the slots and leases while this node still leads, so that the next leader can take them at once.
+void Node::stop_connectors(std::int64_t grace_us) {
+  const auto stopped = std::make_shared<Event>();
+  connectors_->service.stop([stopped] { stopped->set(); });
+  stopped->wait_for_us(grace_us);
 }
 
 // Transfers leadership while requests are still served, so that none fails on another node.

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "app/brokers.h"
+#include "app/connectors.h"
 #include "app/heap_trimmer.h"
 #include "app/process.h"
 #include "app/security.h"
@@ -48,6 +49,7 @@ class Node {
   void add_sink_clients(sink::SinkParts& parts, const Logger& log);
   void start_sink();
   void start_backups();
+  void start_connectors();
   void serve();
   void start_api(auth::RouteTable& routes);
   std::string ephemeral_metrics() const;
@@ -56,6 +58,7 @@ class Node {
   request::Authenticator authenticator();
   std::string connection_metrics() const;
   bool serves_broker_routes() const { return !settings_.proxy || settings_.proxy->port; }
+  void stop_connectors(std::int64_t grace_us);
   void resign();
   void hand_over_ephemeral(std::int64_t grace_us);
   void drain_http(std::int64_t grace_us);
@@ -84,6 +87,7 @@ class Node {
   std::unique_ptr<broker::Backups> backups_;        // destroyed after the brokers, whose threads call it
   std::unique_ptr<query::LakeReader> lake_reader_;  // likewise
   std::optional<sink::ServedReplicas> sink_replicas_;
+  std::optional<Connectors> connectors_;  // destroyed after the brokers, whose threads call it
   Brokers brokers_{settings_, *disk_, clock_, random_, log_sink_};
   std::unique_ptr<ThreadPool> sink_readers_;  // read the log for the sink
   std::unique_ptr<sink::SinkManager> sink_;

@@ -18,6 +18,7 @@
 #include "kafka/settings.h"
 #include "peer/tcp_transport.h"
 #include "placement/settings.h"
+#include "postgres/service/settings.h"
 #include "proxy/settings.h"
 #include "sink/config/settings.h"
 
@@ -37,6 +38,7 @@ struct NodeSettings {
   auth::Settings security;
   api::ApiSettings api;
   broker::Settings broker;
+  postgres::Settings connectors;
   GroupSettings groups;                           // each group adapts `broker`
   std::optional<placement::Settings> placement;   // set if QUEEN_RAFT_REPLICAS is
   std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list

@@ -1,4 +1,5 @@
 queen_add_module(advice
+  connector_rules.cc
   lake_rules.cc
   node_rules.cc
   placement_rules.cc

@@ -1,6 +1,7 @@
 #include "advice/routes.h"
 
 #include "advice/rules.h"
+#include "api/connector_hooks.h"
 #include "api/routes/cluster.h"
 #include "api/routes/consumers.h"
 #include "placement/agent.h"
@@ -22,11 +23,24 @@ struct AdviceQuery {
 };
 BOOST_DESCRIBE_STRUCT(AdviceQuery, (), (queue, lag_seconds, limit))
 
+// Returns the connectors that the caller may list. Ends on any thread.
+Task<RequestResult<ConnectorListFacts>> connector_facts(api::Request& request) {
+  const api::ConnectorHooks* hooks = request.settings().connectors;
+  if (hooks == nullptr) co_return ConnectorListFacts();
+
+  const std::string json = co_await hooks->list_json(request);
+  auto facts = wire::from_json<ConnectorListFacts>(json, "the list of connectors");
+  if (!facts) co_return RequestError{ErrorCode::internal, facts.error().what};
+  co_return *std::move(facts);
+}
+
 Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<AdviceQuery> in) {
   const broker::ConsumerQuery query{request.tenant, in.queue};
   const broker::ConsumerList active = co_await api::cluster_consumers(*request.context, query);
   const auto status = co_await catalog::status_json(request);
   if (!status) co_return status.error();
+  const auto listed = co_await connector_facts(request);
+  if (!listed) co_return listed.error();
   if (const auto turn = co_await request.scan(); !turn) co_return turn.error();
   auto lake = wire::from_json<LakeFacts>(*status, "the status of the lake");
   if (!lake) co_return RequestError{ErrorCode::internal, lake.error().what};
@@ -34,6 +48,9 @@ Task<api::Reply<AdviceList>> tenant_advice(api::Request& request, api::Query<Adv
   AdviceList out{in.limit};
   if (in.queue) std::erase_if(lake->queues, [&](const MirrorFacts& one) { return one.name != *in.queue; });
   if (!in.queue || !lake->queues.empty()) advise_on_lake(*lake, out);
+  for (const ConnectorFacts& connector : listed->connectors)
+    if (!in.queue || connector.uses(*in.queue)) advise_on_connector(connector, out);
+
   query::Resources& resources = request.broker().admin().resources();
   const auth::Rights& rights = request.rights();
   const std::vector<query::ReadFailure> failures = request.broker().admin().read_failures(request.tenant);
@@ -80,7 +97,7 @@ std::vector<api::Route> routes(const sink::SinkManager* sinks) {
   std::vector<api::Route> all{
       api::route<tenant_advice>(http::Method::get, "/api/v1/advice", api::kRead, api::kInVisibleQueues,
                                 api::Cost::scan)
-          .describe("getAdvice", "List the problems of queues and the lake",
+          .describe("getAdvice", "List the problems of queues, connectors and the lake",
                     "Each has a remedy. Needs no leader, and is as recent as /api/v1/resources/summary."),
       api::route<cluster_advice>(http::Method::get, "/api/v1/raft/advice", api::kInspectNode,
                                  api::kNoResource, api::Cost::bounded)

@@ -12,6 +12,7 @@ namespace {
 
 std::string link_of(Rule rule, const Subject& subject) {
   if (rule < Rule::lake_unavailable) return "#/cluster";
+  if (subject.connector) return "#/connectors?connector=" + percent_encode_name(*subject.connector);
   const std::string query = subject.queue ? "?queue=" + percent_encode_name(*subject.queue) : "";
   if (rule <= Rule::lake_skipped) return "#/lake" + query;
   if (rule == Rule::dead_letters) return "#/dead-letters" + query;

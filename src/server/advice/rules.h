@@ -1,4 +1,4 @@
-// The rules that turn the state of queues, lakes and nodes into advice.
+// The rules that turn the state of queues, lakes, connectors and nodes into advice.
 #pragma once
 
 #include <optional>
@@ -19,16 +19,18 @@ BOOST_DEFINE_ENUM_CLASS(Rule, two_histories, no_leader, node_unreachable, node_f
                         node_behind, node_warning, replicas_unreachable, replica_problem, group_no_leader,
                         group_blocked, move_stalled, orphaned_replica, shared_zone, even_voters,
                         mixed_versions, lake_unavailable, lake_loss, lake_behind, lake_error, lake_columns,
-                        lake_skipped, unreadable_message, held_partition, crashing_message, held_lease,
-                        failing_message, paused, no_consumer, concurrency_limit, rate_limit,
-                        partition_rate_limit, serial_share_group, slow_consumers, queue_full, compaction_held,
-                        dead_letters, dropped_messages)
+                        lake_skipped, connector_restored, connector_error, connector_held, connector_loss,
+                        slot_lag, slot_unbounded, truncate_skipped, outbox_rejected, unreadable_message,
+                        held_partition, crashing_message, held_lease, failing_message, paused, no_consumer,
+                        concurrency_limit, rate_limit, partition_rate_limit, serial_share_group,
+                        slow_consumers, queue_full, compaction_held, dead_letters, dropped_messages)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};
   std::optional<std::uint64_t> node{};
+  wire::Omitted<std::string> connector{};
 };
-BOOST_DESCRIBE_STRUCT(Subject, (), (queue, group, partition, node))
+BOOST_DESCRIBE_STRUCT(Subject, (), (queue, group, partition, node, connector))
 
 struct Advice {
   Rule rule;
@@ -40,7 +42,7 @@ struct Advice {
   static constexpr std::array kFields{
       wire::field("subject").flatten(),
       wire::field("command", "A shell line that fixes the problem or shows more. It discards no message."),
-      wire::field("error", "The last error that a consumer, the sink or a node reported."),
+      wire::field("error", "The last error that a consumer, the sink, a connector or a node reported."),
       wire::field("link", "The page of the dashboard, as a URL fragment.")};
 };
 BOOST_DESCRIBE_STRUCT(Advice, (), (rule, severity, subject, title, remedy, command, error, link))
@@ -71,8 +73,8 @@ struct QueueFacts {
 };
 void advise_on_queue(const QueueFacts& queue, AdviceList& out);
 
-// The following facts are read from the JSON of /api/v1/lake and /api/v1/raft/members. The latter includes
-// the reports of other nodes, which may run another version, so every field has a default.
+// The following facts are read from the JSON of /api/v1/lake, /api/v1/connectors and /api/v1/raft/members.
+// That includes the reports of other nodes, which may run another version, so every field has a default.
 struct BucketFacts {
   std::string name;
   bool reachable = true;
@@ -129,6 +131,43 @@ struct LakeFacts {
 };
 BOOST_DESCRIBE_STRUCT(LakeFacts, (), (sink, error, bucket, queues))
 void advise_on_lake(const LakeFacts& lake, AdviceList& out);
+
+struct ConnectorErrorFacts {
+  std::string code, message;
+};
+BOOST_DESCRIBE_STRUCT(ConnectorErrorFacts, (), (code, message))
+struct ConnectorStatusFacts {
+  std::string phase;
+  std::optional<ConnectorErrorFacts> error;
+  std::optional<std::uint64_t> slot_lag_bytes;  // unset while the slot is unknown
+  std::optional<bool> slot_bounded;
+  std::uint64_t truncates_skipped = 0, rejected = 0, held = 0, removed_unread = 0;
+};
+BOOST_DESCRIBE_STRUCT(ConnectorStatusFacts, (),
+                      (phase, error, slot_lag_bytes, slot_bounded, truncates_skipped, rejected, held,
+                       removed_unread))
+struct ConnectorQueueFacts {
+  std::string queue;
+};
+BOOST_DESCRIBE_STRUCT(ConnectorQueueFacts, (), (queue))
+struct SourceFacts {
+  std::vector<ConnectorQueueFacts> tables;
+};
+BOOST_DESCRIBE_STRUCT(SourceFacts, (), (tables))
+struct ConnectorFacts {
+  std::string name, kind;
+  std::optional<SourceFacts> source;
+  std::optional<ConnectorQueueFacts> sink;
+  ConnectorStatusFacts status;
+
+  bool uses(std::string_view queue) const;
+};
+BOOST_DESCRIBE_STRUCT(ConnectorFacts, (), (name, kind, source, sink, status))
+struct ConnectorListFacts {
+  std::vector<ConnectorFacts> connectors;
+};
+BOOST_DESCRIBE_STRUCT(ConnectorListFacts, (), (connectors))
+void advise_on_connector(const ConnectorFacts& connector, AdviceList& out);
 
 struct DiskFacts {
   double used_pct = 0, high_pct = 100;

@@ -48,6 +48,7 @@ class Relay;
 
 namespace queen::api {
 
+class ConnectorHooks;
 struct Context;
 struct Route;
 class ValueDecoder;
@@ -74,6 +75,7 @@ struct ApiSettings {
   broker::Backups* backups = nullptr;               // outlives the routes; null = no backups
   placement::Agent* placement = nullptr;            // outlives the routes; null without placement
   placement::Relay* relay = nullptr;                // likewise
+  const ConnectorHooks* connectors = nullptr;       // outlives the routes; null = no connectors
   std::shared_ptr<const ValueDecoder> decoder;      // shared by the Raft groups; null = no sink
   std::size_t partitions_listed_max = 100'000;      // QUEEN_DASH_SIZES_MAX
   // Payload budget of one fetch. Once it is spent, each remaining entry returns at most one record.

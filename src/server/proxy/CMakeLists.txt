@@ -15,6 +15,7 @@ queen_add_module(proxy
   gateway/caller.cc
   gateway/client_address.cc
   gateway/client_tokens.cc
+  gateway/connector_plans.cc
   gateway/gateway.cc
   gateway/node_limiter.cc
   gateway/token_route.cc
@@ -29,7 +30,7 @@ queen_add_module(proxy
   users/throttle.cc)
 target_link_libraries(queen_proxy
   PUBLIC queen_api queen_auth queen_sink Boost::json
-  PRIVATE Boost::url PkgConfig::sodium jwt-cpp::jwt-cpp OpenSSL::Crypto)
+  PRIVATE queen_postgres Boost::url PkgConfig::sodium jwt-cpp::jwt-cpp OpenSSL::Crypto)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(proxy

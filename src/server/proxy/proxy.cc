@@ -6,6 +6,7 @@
 #include "placement/relay.h"
 #include "proxy/control/control.h"
 #include "proxy/gateway/client_address.h"
+#include "proxy/gateway/connector_plans.h"
 #include "proxy/gateway/gateway.h"
 
 namespace queen::proxy {
@@ -86,6 +87,7 @@ class RunningProxy final : public Proxy {
     services_.reset(new Services{context_, *sessions_, meter_, limiter_, parts.sinks,
                                  id_tokens_ ? parts.provider : nullptr});
     gateway_.emplace(*services_);
+    connector_plans_.emplace(*services_);
     limiter_.serve_status();
     if (!context_.settings.separate_tenants)
       context_.log.warn("clusters_share_data", {{"cause", "QUEEN_PROXY_TENANT_HEADER is false"}});
@@ -128,6 +130,8 @@ class RunningProxy final : public Proxy {
   Task<RequestResult<request::Admission>> admit(std::string key, auth::Permission permission) const override {
     return gateway_->admit(std::move(key), permission);
   }
+
+  postgres::Plans& connector_plans() override { return *connector_plans_; }
 
   std::string metrics_text() const override {
     MetricsPage page;
@@ -260,6 +264,7 @@ class RunningProxy final : public Proxy {
   std::map<std::pair<http::Method, std::string_view>, http::Guard> guards_;
   std::map<Audience, std::atomic<int>> handlers_running_;
   std::optional<Gateway> gateway_;
+  std::optional<ConnectorPlans> connector_plans_;
   Jobs& runner_ = context_.own_broker.admin().jobs();
   std::vector<Job*> jobs_;  // only on the executor
   std::atomic<int> tasks_running_{0};

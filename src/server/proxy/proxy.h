@@ -14,6 +14,10 @@ namespace queen::api {
 struct Route;
 }
 
+namespace queen::postgres {
+class Plans;
+}
+
 namespace queen::proxy {
 
 // Returns POST /api/v1/tokens, which a node with a proxy adds to the routes of its broker.
@@ -48,6 +52,8 @@ class Proxy {
   // Admits a request with an API key or a client token on another listener; see request::Authenticator.
   virtual Task<RequestResult<request::Admission>> admit(std::string key,
                                                         auth::Permission permission) const = 0;
+  // Returns the limits of the tenants' connectors, which must stop before the proxy does.
+  virtual postgres::Plans& connector_plans() = 0;
   // Returns metric families in the Prometheus text format. Thread-safe.
   virtual std::string metrics_text() const = 0;
   // Stores or spools the usage and waits for all tasks, each of which has a deadline. Call it after the

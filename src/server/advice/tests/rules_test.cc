@@ -19,6 +19,41 @@ Rules rules_of(void (*advise)(const Facts&, AdviceList&), std::string_view json)
   return rules;
 }
 
+TEST(Advice, AWorkingOrDisabledConnectorGetsNone) {
+  for (const std::string_view status :
+       {R"({"phase":"streaming","error":null,"slotLagBytes":1073741824,"slotBounded":true})",
+        R"({"phase":"disabled","slotLagBytes":null,"slotBounded":null})", R"({"phase":"running","held":0})"})
+    EXPECT_EQ(rules_of(advise_on_connector, R"({"status":)" + std::string(status) + "}"), Rules()) << status;
+}
+
+TEST(Advice, EachProblemOfAConnectorHasItsRule) {
+  EXPECT_EQ(rules_of(advise_on_connector, R"({"status":{"phase":"error","error":{"code":"slot_lost"},
+      "slotLagBytes":1073741825,"slotBounded":false,"truncatesSkipped":1,"rejected":1}})"),
+            (Rules{connector_error, slot_lag, slot_unbounded, truncate_skipped, outbox_rejected}));
+  EXPECT_EQ(rules_of(advise_on_connector,
+                     R"({"status":{"error":{"code":"statement"},"held":1,"removedUnread":1}})"),
+            (Rules{connector_held, connector_loss}));
+  EXPECT_EQ(rules_of(advise_on_connector, R"({"status":{"error":{"code":"restored"}}})"),
+            Rules{connector_restored});
+}
+
+TEST(Advice, ASlotThatIsBehindIsAFailureOnlyWhileNobodyReadsIt) {
+  const auto severity_in = [](std::string phase) {
+    ConnectorFacts source;
+    source.status.phase = std::move(phase);
+    source.status.slot_lag_bytes = 5'000'000'000;
+
+    AdviceList list;
+    advise_on_connector(source, list);
+    return list.advice.at(0).severity;
+  };
+
+  EXPECT_EQ(severity_in("streaming"), Severity::warning);
+  EXPECT_EQ(severity_in("snapshot"), Severity::warning);
+  EXPECT_EQ(severity_in("disabled"), Severity::failure);
+  EXPECT_EQ(severity_in("error"), Severity::failure);
+}
+
 TEST(Advice, AHealthyNodeGetsNone) {
   EXPECT_EQ(rules_of(advise_on_cluster, R"({"leaderId":1,"members":[{"role":"voter"}]})"), Rules());
 }

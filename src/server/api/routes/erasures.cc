@@ -5,6 +5,7 @@
 
 #include <map>
 
+#include "api/connector_hooks.h"
 #include "api/visibility.h"
 #include "base/text.h"
 #include "broker/health.h"
@@ -28,17 +29,20 @@ struct Erasure {
   store::LakeErasure lake;
   std::optional<Instant> completed_at{};
   std::vector<std::string> waiting_for{};
-  std::vector<std::string_view> remains{};
+  std::vector<std::string> remains{};
+  std::vector<std::string> connectors{};
   static constexpr std::array kFields{
       field("notes", "What may be unexpected about the result, as sentences."),
       field("erased_before", "Messages from this time on are not erased."),
       field("removed", "From the broker. `lake` counts the rows of the table."),
       field("waiting_for", "What has yet to happen, as sentences."),
-      field("remains", "Where data of the entity can remain afterwards, as sentences.")};
+      field("remains", "Where data of the entity can remain afterwards, as sentences."),
+      field("connectors",
+            "The PostgreSQL connectors that use the queue now, as far as the caller may list them.")};
 };
 BOOST_DESCRIBE_STRUCT(Erasure, (),
                       (notes, queue, partition, state, erased_before, removed, lake, completed_at,
-                       waiting_for, remains))
+                       waiting_for, remains, connectors))
 
 std::vector<std::string> notes_of(const store::ErasureRow& row) {
   std::vector<std::string> out;
@@ -114,9 +118,9 @@ static_assert(store::handles_all(kRemainders,
                                  }),
               "a table with OnErase::reported has no sentence in the receipt");
 
-std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
+std::vector<std::string> remains_of(const store::ErasureRow& row) {
   const LakeState lake = row.lake.state;
-  std::vector<std::string_view> out;
+  std::vector<std::string> out;
   if (row.repeats != 0)
     out.emplace_back("What consumers and streams made of the data between the restore and this repetition.");
   if (!row.staged)
@@ -134,11 +138,46 @@ std::vector<std::string_view> remains_of(const store::ErasureRow& row) {
                            "The names of the payloads' fields, if they have become automatic columns."});
   out.emplace_back("Backups, lakes that no sink writes any more, and the disks of former members.");
   for (const Remainder& remainder : kRemainders)
-    if (out.back() != remainder.sentence) out.push_back(remainder.sentence);
+    if (out.back() != remainder.sentence) out.emplace_back(remainder.sentence);
   return out;
 }
 
-Erasure describe_erasure(Request& request, std::string queue, const store::ErasureRow& row) {
+std::vector<ConnectorUse> connectors_of_tenant(const Request& request) {
+  const ConnectorHooks* hooks = request.settings().connectors;
+  return hooks != nullptr ? hooks->uses(request) : std::vector<ConnectorUse>();
+}
+
+// `subject` is such as "the source orders", or "a source".
+std::string remainder_in_connector(const ConnectorUse& connector, std::string_view subject) {
+  if (!connector.is_source)
+    return fmt::format(
+        "The PostgreSQL table of {}, which keeps what it has written. A deletion that it had not read before "
+        "the erasure never reaches it.",
+        subject);
+  return fmt::format(
+      "The PostgreSQL tables and WAL of {}: a later change of the row, or a resync, brings it back. The "
+      "row's "
+      "key may also be in the position that the source stored during a copy, as a KV entry.",
+      subject);
+}
+
+// A caller who may not list a connector is still told that there is one. Otherwise the receipt would be
+// false.
+void add_connectors(std::span<const ConnectorUse> connectors, Erasure& out) {
+  for (const ConnectorUse& connector : connectors) {
+    if (std::ranges::count(connector.queues, out.queue) == 0) continue;
+    const std::string_view kind = connector.is_source ? "source" : "sink";
+    if (connector.is_visible) out.connectors.push_back(connector.name);
+
+    std::string sentence = remainder_in_connector(
+        connector,
+        connector.is_visible ? fmt::format("the {} {}", kind, connector.name) : fmt::format("a {}", kind));
+    if (std::ranges::count(out.remains, sentence) == 0) out.remains.push_back(std::move(sentence));
+  }
+}
+
+Erasure describe_erasure(Request& request, std::string queue, const store::ErasureRow& row,
+                         std::span<const ConnectorUse> connectors) {
   Erasure out{notes_of(row), std::move(queue), row.partition, ErasureState::running,
               row.before,    row.removed,      row.lake};
   if (row.completed_at != 0) {
@@ -147,6 +186,7 @@ Erasure describe_erasure(Request& request, std::string queue, const store::Erasu
   }
   out.waiting_for = waits_of(*request.context, row);
   out.remains = remains_of(row);
+  add_connectors(connectors, out);
   return out;
 }
 
@@ -174,7 +214,7 @@ Task<Reply<Erasure>> erase_partition(Request& request, Query<EraseQuery> in) {
   if (error) co_return *error;
   const auto done = co_await request.submit(std::move(command));
   if (!done) co_return done.error();
-  co_return describe_erasure(request, request.param("queue"), *done->row);
+  co_return describe_erasure(request, request.param("queue"), *done->row, connectors_of_tenant(request));
 }
 
 Reply<Erasure> get_erasure(Request& request) {
@@ -185,7 +225,7 @@ Reply<Erasure> get_erasure(Request& request) {
     return *refusal;
   const auto row =
       query::ErasureReads(request.broker().queries().state()).find(request.tenant, queue, partition);
-  if (row) return describe_erasure(request, queue, *row);
+  if (row) return describe_erasure(request, queue, *row, connectors_of_tenant(request));
   return RequestError{ErrorCode::not_found,
                       fmt::format("partition {} of queue {} has no erasure", partition, queue)};
 }
@@ -222,8 +262,10 @@ Reply<ErasureList> list_erasures(Request& request, Query<ErasuresQuery> in) {
       return true;
     });
   }
+
+  const std::vector<ConnectorUse> connectors = connectors_of_tenant(request);
   for (const auto& [rank, one] : first)
-    out.erasures.push_back(describe_erasure(request, one.first, one.second));
+    out.erasures.push_back(describe_erasure(request, one.first, one.second, connectors));
   return out;
 }
 

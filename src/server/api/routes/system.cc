@@ -1,4 +1,5 @@
 // The operator's routes: switches that pause features, encryption keys, quotas, and the purge of a tenant.
+#include "api/connector_hooks.h"
 #include "api/relayed.h"
 #include "api/routes/views.h"
 #include "broker/pipeline/submit.h"
@@ -239,25 +240,57 @@ struct PurgeTarget {
 };
 BOOST_DESCRIBE_STRUCT(PurgeTarget, (), (tenant))
 struct PurgeQuery : PurgeTarget {
-  bool dry_run = false;
-  static constexpr std::array kFields{field("dry_run", "Only report whether the tenant has data.")};
+  bool dry_run = false, connectors_only = false;
+  static constexpr std::array kFields{
+      field("dry_run", "Only report whether the tenant has data."),
+      field("connectors_only", "Remove the tenant's PostgreSQL connectors, and keep its other data.")};
 };
-BOOST_DESCRIBE_STRUCT(PurgeQuery, (PurgeTarget), (dry_run))
+BOOST_DESCRIBE_STRUCT(PurgeQuery, (PurgeTarget), (dry_run, connectors_only))
 struct TenantPurged {
   bool success;
   std::string_view tenant;
   std::uint64_t partitions_deleted;
   bool found, done;
-  static constexpr std::array kFields{field("found", "This pass found data to remove."),
-                                      field("done", "No data remains after this pass.")};
+  Omitted<std::vector<SlotLeft>> slots_left{};
+  static constexpr std::array kFields{
+      field("found", "This pass found data to remove."), field("done", "No data remains after this pass."),
+      field("slots_left",
+            "The replication slots of PostgreSQL sources that this pass has removed without being able to "
+            "drop them. Drop them by hand; no later pass reports them.")};
 };
-BOOST_DESCRIBE_STRUCT(TenantPurged, (), (success, tenant, partitions_deleted, found, done))
+BOOST_DESCRIBE_STRUCT(TenantPurged, (), (success, tenant, partitions_deleted, found, done, slots_left))
+
+// Removes the tenant's queues and rows, and its ephemeral messages on all nodes.
+Task<RequestResult<TenantPurged>> purge_data(Request& request, bool dry_run) {
+  const auto rows = co_await request.submit(machine::TenantPurgeCommand{dry_run});
+  if (!rows) co_return rows.error();
+  request.context->limiter.invalidate_cache();
+
+  using Action = ephemeral::QueueCall::Action;
+  const ephemeral::QueueCall call{{request.tenant, {}},
+                                  dry_run ? Action::count_tenant : Action::remove_tenant};
+  const auto nodes = co_await request.wait(request.context->ephemeral.change(call));
+  if (nodes.delivery != ephemeral::Delivery::done)
+    co_return RequestError{ErrorCode::retry,
+                           "a node that may hold ephemeral queues did not respond; repeat the request"};
+
+  const bool found = rows->found || nodes.count > 0;
+  const bool done = dry_run ? !found : rows->done;
+  // An unfinished purge counts as having found something, because rows of deleted partitions may be all that
+  // is left.
+  co_return TenantPurged{.success = true,
+                         .tenant = request.tenant,
+                         .partitions_deleted = rows->partitions,
+                         .found = found || !done,
+                         .done = done};
+}
 
 Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   if (!in.tenant && !request.http.body.empty()) {
     if (!request::body_fields(request.http.body)) co_return bad_body(std::string(kNotAnObject));
     if (const auto read = read_body<PurgeTarget>(request.http.body, in); !read) co_return read.error();
   }
+  if (in.dry_run && in.connectors_only) co_return bad_request("dryRun and connectorsOnly exclude each other");
   const std::string tenant = in.tenant ? in.tenant->str() : request.tenant;
   if (tenant == broker::kProxyTenant)
     co_return RequestError{ErrorCode::reserved_tenant, "a reserved tenant cannot be purged"};
@@ -266,21 +299,32 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   request.tenant = tenant;
   if (const std::size_t group = request.group_of(tenant); !request.move_to(group))
     co_return co_await relay_copy(request, group);
-  const auto rows = co_await request.submit(machine::TenantPurgeCommand{in.dry_run});
-  if (!rows) co_return rows.error();
-  request.context->limiter.invalidate_cache();
+  if (in.dry_run) {
+    const auto counted = co_await purge_data(request, /*dry_run=*/true);
+    if (!counted) co_return counted.error();
+    co_return *counted;
+  }
 
-  using Action = ephemeral::QueueCall::Action;
-  const ephemeral::QueueCall call{{tenant, {}}, in.dry_run ? Action::count_tenant : Action::remove_tenant};
-  const auto nodes = co_await request.wait(request.context->ephemeral.change(call));
-  if (nodes.delivery != ephemeral::Delivery::done)
-    co_return RequestError{ErrorCode::retry,
-                           "a node that may hold ephemeral queues did not respond; repeat the request"};
-  const bool found = rows->found || nodes.count > 0;
-  const bool done = in.dry_run ? !found : rows->done;
-  // An unfinished purge counts as having found something, because rows of deleted partitions may be all that
-  // is left.
-  co_return TenantPurged{true, tenant, rows->partitions, found || !done, done};
+  // The connectors go first. They would create queues again, and only their documents say where the slots
+  // are.
+  RequestResult<ConnectorsRemoved> connectors = ConnectorsRemoved();
+  if (const ConnectorHooks* hooks = request.settings().connectors)
+    connectors = co_await hooks->remove_all(request);
+  if (!connectors) co_return connectors.error();
+
+  // A pass that has slots to report ends here, so that no error of a later step can take the report's place.
+  TenantPurged out{.success = true,
+                   .tenant = tenant,
+                   .partitions_deleted = 0,
+                   .found = connectors->found,
+                   .done = in.connectors_only};
+  if (!connectors->slots_left.empty()) out.slots_left = std::move(connectors->slots_left);
+  if (in.connectors_only || out.slots_left) co_return out;
+
+  auto purged = co_await purge_data(request, /*dry_run=*/false);
+  if (!purged) co_return purged.error();
+  purged->found = purged->found || connectors->found;
+  co_return *purged;
 }
 
 struct EffectiveSettings {

@@ -1,4 +1,5 @@
 // The routes that suspend, purge and delete a tenant.
+#include "api/connector_hooks.h"
 #include "proxy/control/control.h"
 #include "request/names.h"
 
@@ -7,14 +8,18 @@ namespace {
 
 constexpr const char* kPurgeTarget = "/api/v1/resources/tenant";
 constexpr const char* kDryRunTarget = "/api/v1/resources/tenant?dryRun=true";
+constexpr const char* kConnectorsTarget = "/api/v1/resources/tenant?connectorsOnly=true";
+
+using SlotsLeft = wire::Omitted<std::vector<api::SlotLeft>>;
 
 // The part of the broker's response that is used.
 struct PurgePass {
   static constexpr bool kAllRequired = true;
   bool found = false;
   std::uint64_t partitions_deleted = 0;
+  SlotsLeft slots_left{};
 };
-BOOST_DESCRIBE_STRUCT(PurgePass, (), (found, partitions_deleted))
+BOOST_DESCRIBE_STRUCT(PurgePass, (), (found, partitions_deleted, slots_left))
 
 Task<OrResponse<PurgePass>> call_purge(Services& proxy, Ref<Workspace> workspace, const char* target) {
   const http::Response response =
@@ -121,9 +126,12 @@ struct WorkspaceOfTenant {
   std::string slug, broker_tenant_uuid;
   wire::Omitted<bool> done{};
   wire::Omitted<std::uint64_t> partitions_deleted{};
+  SlotsLeft slots_left{};
+  wire::Omitted<bool> connectors_left{};  // set if a forced deletion could not reach the workspace's data
 };
 BOOST_DESCRIBE_STRUCT(WorkspaceOfTenant, (),
-                      (id, cluster_id, slug, broker_tenant_uuid, done, partitions_deleted))
+                      (id, cluster_id, slug, broker_tenant_uuid, done, partitions_deleted, slots_left,
+                       connectors_left))
 
 std::vector<WorkspaceOfTenant> workspaces_of(const Directory& directory, const Tenant& tenant,
                                              wire::Omitted<std::string> WorkspaceOfTenant::* id_field) {
@@ -197,9 +205,23 @@ Task<http::Response> purge_tenant(Services& proxy, const http::Request& request)
     workspaces.push_back({.slug = account->workspace->slug,
                           .broker_tenant_uuid = account->workspace->broker_tenant,
                           .done = !pass->found,
-                          .partitions_deleted = pass->partitions_deleted});
+                          .partitions_deleted = pass->partitions_deleted,
+                          .slots_left = pass->slots_left});
   }
   co_return json_response(200, TenantRemoval{true, done, workspaces});
+}
+
+// A forced deletion leaves the workspace's data. Its connectors must go all the same, because nobody could
+// delete them later, and their slots would fill the disks of the databases.
+Task<void> remove_connectors(Services& proxy, WorkspaceOfTenant& out) {
+  const auto account = proxy.context.directory().account_by_slug(out.slug);
+  if (!account || check_own_tenant(proxy.context, *account->workspace)) co_return;
+
+  const auto pass = co_await call_purge(proxy, account->workspace, kConnectorsTarget);
+  if (pass)
+    out.slots_left = pass->slots_left;
+  else
+    out.connectors_left = true;
 }
 
 Task<http::Response> delete_tenant(Services& proxy, const http::Request& request) {
@@ -215,7 +237,11 @@ Task<http::Response> delete_tenant(Services& proxy, const http::Request& request
   if (auto started = co_await start_removal(context, tenant->id, force); started.status != 200)
     co_return started;
 
-  const auto workspaces = workspaces_of(context.directory(), *tenant, &WorkspaceOfTenant::cluster_id);
+  auto workspaces = workspaces_of(context.directory(), *tenant, &WorkspaceOfTenant::cluster_id);
+  if (force == Force::yes) {
+    for (WorkspaceOfTenant& workspace : workspaces) co_await remove_connectors(proxy, workspace);
+  }
+
   while (context.directory().tenant(tenant->id)) {
     if (auto step = co_await remove_some_rows(proxy, tenant->id); step.status != 200) co_return step;
   }

@@ -45,6 +45,9 @@ const std::string& account_slug(const Account& account) {
 const std::string& account_tenant(const Account& account) {
   return account.tenant->id;
 }
+const std::string& account_broker_tenant(const Account& account) {
+  return account.workspace->broker_tenant;
+}
 
 Account make_account(Ref<Workspace> workspace, Ref<Tenant> tenant, Ref<Plan> plan) {
   Limits limits = plan->limits;
@@ -63,8 +66,8 @@ struct DirectoryTables {
   RowTable<User, &User::id, &User::email, &User::tenant_id> users;
   RowTable<Member, &Member::user_id, &Member::cluster_id> members;
   RowTable<ApiKey, &ApiKey::id, &ApiKey::hash, &ApiKey::cluster_id> keys;
-  RowTable<Account, &account_id, &account_slug, &account_tenant> accounts;  // derived
-  std::set<std::string> stale_accounts;                                     // empty outside apply()
+  RowTable<Account, &account_id, &account_slug, &account_tenant, &account_broker_tenant> accounts;  // derived
+  std::set<std::string> stale_accounts;  // empty outside apply()
 
   void apply(DirectoryDelta delta) {
     revision = delta.revision;
@@ -150,6 +153,9 @@ class LockedDirectory final : public Directory {
   Ref<Account> account(std::string_view id) const override { return one<0>(&DirectoryTables::accounts, id); }
   Ref<Account> account_by_slug(std::string_view slug) const override {
     return one<1>(&DirectoryTables::accounts, slug);
+  }
+  Ref<Account> account_of(std::string_view broker_tenant) const override {
+    return one<3>(&DirectoryTables::accounts, broker_tenant);
   }
   Ref<User> user(std::string_view id) const override { return one<0>(&DirectoryTables::users, id); }
   Ref<User> user_by_email(std::string_view email) const override {

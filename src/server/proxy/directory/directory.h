@@ -47,6 +47,7 @@ class Directory {
   virtual Ref<Tenant> tenant_by_slug(std::string_view slug) const = 0;
   virtual Ref<Account> account(std::string_view workspace_id) const = 0;
   virtual Ref<Account> account_by_slug(std::string_view workspace_slug) const = 0;
+  virtual Ref<Account> account_of(std::string_view broker_tenant) const = 0;
   virtual Ref<User> user(std::string_view id) const = 0;
   virtual Ref<User> user_by_email(std::string_view email) const = 0;
   virtual Ref<ApiKey> key(std::string_view id) const = 0;

@@ -1,0 +1,87 @@
+queen_add_module(postgres
+  model/context.cc
+  model/document_json.cc
+  model/lsn.cc
+  model/origin.cc
+  model/stored.cc
+  pq/egress.cc
+  pq/event_loop.cc
+  pq/input_guard.cc
+  pq/network.cc
+  pq/quote.cc
+  pq/server_error.cc
+  pq/sink_catalog.cc
+  pq/sink_database.cc
+  pq/sink_rows.cc
+  pq/sink_statements.cc
+  pq/source_catalog.cc
+  pq/source_checks.cc
+  pq/source_database.cc
+  pq/source_reads.cc
+  service/databases.cc
+  service/editor.cc
+  service/hooks.cc
+  service/metrics.cc
+  service/routes.cc
+  service/runner.cc
+  service/service.cc
+  service/settings.cc
+  service/supervisor.cc
+  service/views.cc
+  sink/batch.cc
+  sink/holds.cc
+  sink/params.cc
+  sink/progress.cc
+  sink/queue.cc
+  sink/sink.cc
+  source/bundle.cc
+  source/chunk.cc
+  source/committer.cc
+  source/copier.cc
+  source/database.cc
+  source/events.cc
+  source/layout_row.cc
+  source/pgoutput.cc
+  source/pointer.cc
+  source/pointer_row.cc
+  source/row_format.cc
+  source/row_types.cc
+  source/source.cc
+  source/start.cc
+  source/stream_position.cc
+  source/values.cc
+  source/visibility.cc)
+target_link_libraries(queen_postgres
+  PUBLIC queen_api queen_broker queen_request
+  PRIVATE queen_config queen_crypto queen_s3 Boost::url)
+
+# `beast` holds the one compiled copy of Asio (src/net/http/CMakeLists.txt).
+target_link_libraries(queen_postgres PRIVATE beast queen_http_client)
+if(QUEEN_CONNECTORS)
+  target_sources(queen_postgres PRIVATE
+    pq/libpq/connection.cc
+    pq/libpq/dialer.cc
+    pq/libpq/hooks.cc
+    pq/libpq/link.cc
+    pq/libpq/parameters.cc)
+  target_link_libraries(queen_postgres PRIVATE Libpq::Libpq)
+else()
+  target_sources(queen_postgres PRIVATE pq/no_libpq.cc)
+endif()
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(postgres
+    tests/document_test.cc
+    tests/input_guard_test.cc
+    tests/metrics_test.cc
+    tests/network_test.cc
+    tests/pgoutput_test.cc
+    tests/server_error_test.cc
+    tests/sink_test.cc
+    tests/source_test.cc
+    tests/values_test.cc)
+  if(QUEEN_CONNECTORS)
+    target_sources(postgres_tests PRIVATE tests/libpq_test.cc)
+    target_link_libraries(postgres_tests PRIVATE beast Libpq::Libpq)
+  endif()
+endif()
