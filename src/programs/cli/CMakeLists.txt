@@ -62,6 +62,9 @@ queen_add_module(cli_commands
   commands/cluster.cc
   commands/completion.cc
   commands/config.cc
+  commands/connector/connector.cc
+  commands/connector/document.cc
+  commands/connector/report.cc
   commands/consume.cc
   commands/controls.cc
   commands/debug.cc

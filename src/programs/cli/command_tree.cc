@@ -17,6 +17,7 @@ const std::vector<Group>& command_tree() {
       messages_commands(),
       dlq_commands(),
       kv_commands(),
+      connector_commands(),
       {.name = "", .commands = {apply_command()}},
       status_commands(),
       {.name = "", .commands = {doctor_command()}},

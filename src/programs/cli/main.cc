@@ -8,6 +8,7 @@
 #include <system_error>
 
 #include "base/clock.h"
+#include "base/text.h"
 #include "cli/command_tree.h"
 #include "cli/framework/invocation.h"
 #include "cli/framework/values.h"
@@ -82,7 +83,7 @@ Outcome usage_error(const CLI::App& root, std::string what) {
     path += " " + app->get_name();
   }
   const auto unknown = root.remaining(true);
-  if (!unknown.empty()) what = fmt::format("unexpected argument {}", unknown.front());
+  if (!unknown.empty()) what = fmt::format("unexpected argument {}", redact_urls(unknown.front()));
   if (unknown.empty() && app->get_require_subcommand_min() > 0)
     std::fputs(app->help(app == &root ? "" : "queenctl").c_str(), stderr);
   return {usage_status(root), fmt::format("{}; see {} --help", what, path)};

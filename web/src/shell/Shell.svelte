@@ -7,6 +7,8 @@
   import Access from '../pages/access/Access.svelte';
   import Api from '../pages/api/Api.svelte';
   import Cluster from '../pages/cluster/Cluster.svelte';
+  import Connector from '../pages/connectors/Connector.svelte';
+  import Connectors from '../pages/connectors/Connectors.svelte';
   import DeadLetters from '../pages/dead-letters/DeadLetters.svelte';
   import QueueDeadLetters from '../pages/dead-letters/QueueDeadLetters.svelte';
   import Group from '../pages/groups/Group.svelte';
@@ -26,6 +28,7 @@
   const queue = $derived(route.param('queue'));
   const group = $derived(route.param('group'));
   const partition = $derived(route.param('partition'));
+  const connector = $derived(route.param('connector'));
   const nodeAdvice = poll(async (signal) => (session.can.readNodes ? getNodeAdvice(signal) : null), FAST_MS);
   const faults = $derived(nodeAdvice.data?.advice.filter(({ severity }) => severity === 'failure') ?? []);
   poll((signal) => session.reloadRights(signal), SLOW_MS);
@@ -35,7 +38,7 @@
 
   // As on a new document, the keyboard continues from the top of the content.
   $effect(() => {
-    const place = page === 'state' ? page : `${page} ${queue}`;
+    const place = page === 'state' ? page : `${page} ${queue} ${connector}`;
     if (lastPlace && place !== lastPlace) {
       main.focus();
       scrollTo(0, 0);
@@ -74,6 +77,10 @@
       <DeadLetters />
     {:else if page === 'lake'}
       <Lake />
+    {:else if page === 'connectors' && connector}
+      {#key connector}<Connector name={connector} />{/key}
+    {:else if page === 'connectors'}
+      <Connectors />
     {:else if page === 'cluster'}
       <Cluster {nodeAdvice} />
     {:else if page === 'state'}

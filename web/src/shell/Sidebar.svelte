@@ -7,6 +7,7 @@
     ['groups', 'Consumer groups'],
     ['dead-letters', 'Dead letters'],
     ['lake', 'Lake'],
+    ['connectors', 'Connectors'],
     ['cluster', 'Cluster'],
     ['state', 'State'],
     ['access', 'Access'],

@@ -1,9 +1,11 @@
-// `queenctl apply`: makes queues and consumer groups match YAML manifests.
+// `queenctl apply`: makes queues, consumer groups and connectors match YAML manifests.
 #include <fmt/ranges.h>
 
 #include <algorithm>
 #include <cmath>
 
+#include "cli/commands/connector/document.h"
+#include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
@@ -48,18 +50,23 @@ Status check_options(std::string_view field, JsonView options, const std::vector
 
 Status check_manifest(JsonView manifest) {
   const std::string kind = manifest["kind"].text(), from = manifest["from"].text();
-  if (kind != "Queue" && kind != "ConsumerGroup")
-    return Error{Errc::invalid, "kind must be Queue or ConsumerGroup"};
+  if (kind != "Queue" && kind != "ConsumerGroup" && kind != "Connector")
+    return Error{Errc::invalid, "kind must be Queue, ConsumerGroup or Connector"};
   for (const std::string_view field : {"name", "queue"})
     if (manifest[field].kind() == JsonKind::array || manifest[field].kind() == JsonKind::object)
       return Error{Errc::invalid, fmt::format("{} must be a string", field)};
   if (manifest["name"].text().empty()) return Error{Errc::invalid, "name is missing"};
+
+  if (kind == "Connector")
+    return check_field_names(manifest, {"kind", "name", "enabled", "engine", "connection", "source", "sink"});
+
   if (kind == "Queue") {
     for (const auto& [name, value] : manifest["options"].fields())
       if (value.is_null()) return Error{Errc::invalid, name + " has no value"};
     Status known = check_field_names(manifest, {"kind", "name", "options"});
     return known ? check_options("options", manifest["options"], queue_options()) : known;
   }
+
   if (manifest["queue"].text().empty()) return Error{Errc::invalid, "queue is missing"};
   if (from != "beginning" && from != "now" && (!from.empty() || manifest["limits"].is_null()))
     return Error{Errc::invalid, "from must be beginning or now"};
@@ -166,8 +173,62 @@ Expected<Change> plan_group(Invocation& in, JsonView manifest) {
   return change;
 }
 
+// A database that is not ready does not stop `apply`: it may be set up by a later step of the same
+// deployment, and the connector keeps trying.
+Outcome warn_of_database_problems(Invocation& in, const std::string& name, const Request& put) {
+  const auto check = request_connector_check(in, put.path, put.body);
+  if (!check) return check.error();
+  for (const JsonView problem : JsonView(*check)["problems"].elements())
+    in.out().note(fmt::format("warning: Connector {}: {}", name, problem["message"].text()));
+  return {};
+}
+
+Expected<Change> plan_connector(Invocation& in, JsonView manifest) {
+  const std::string name = manifest["name"].text();
+  const auto path = connector_path(name);
+  if (!path) return path.error();
+  const auto body = get_if_exists(in, *path);
+  if (!body) return body.error();
+  const JsonView stored(*body);
+
+  // An operator or a restore may have disabled the connector. Only a manifest that says so undoes that.
+  Request put{.method = "PUT",
+              .path = *path,
+              .body = std::string(manifest["document"].json()),
+              .retry = Retry::idempotent};
+  if (!body->empty() && manifest["document.enabled"].is_null())
+    put.body = with_enabled(manifest["document"], is_connector_enabled(stored));
+
+  // Only the node can fill in the defaults and compare the password.
+  Request trial = put;
+  trial.path += "?dryRun=true";
+  const auto completed = in.call(trial);
+  if (!completed) return completed.error();
+  const JsonView wanted(*completed);
+  const auto differences = connector_differences(stored, wanted);
+  if (!body->empty() && differences.empty()) return Change{"unchanged"};
+
+  // Even a PUT that disables it would let this copy of the broker drop the slot of the original.
+  if (is_connector_restored(stored) && !wanted["enabled"].is_true())
+    return Outcome(Exit::user,
+                   "it is from a restored backup. If this broker has replaced the original, first run "
+                   "`queenctl connector enable`, or set `enabled: true`");
+
+  if (wanted["enabled"].is_true())
+    if (Outcome checked = warn_of_database_problems(in, name, put); !checked.ok()) return checked;
+  if (body->empty()) return Change{.action = "create", .detail = wanted["kind"].text(), .requests = {put}};
+  return Change{
+      .action = "update", .detail = fmt::to_string(fmt::join(differences, ", ")), .requests = {put}};
+}
+
+Expected<Change> plan_manifest(Invocation& in, JsonView manifest) {
+  const std::string kind = manifest["kind"].text();
+  if (kind == "Connector") return plan_connector(in, manifest);
+  return kind == "Queue" ? plan_queue(in, manifest) : plan_group(in, manifest);
+}
+
 Expected<Change> apply_manifest(Invocation& in, JsonView manifest) {
-  auto change = manifest["kind"].text() == "Queue" ? plan_queue(in, manifest) : plan_group(in, manifest);
+  auto change = plan_manifest(in, manifest);
   if (!change || in.flag("dry-run")) return change;
   for (const Request& request : change->requests) {
     const auto body = in.call(request);
@@ -180,15 +241,29 @@ Expected<Change> apply_manifest(Invocation& in, JsonView manifest) {
   return change;
 }
 
+// Checks a manifest. A Connector gets the field `document`, which has its password, so that a missing
+// password is found before anything is changed.
+Outcome prepare_manifest(std::string& json) {
+  const JsonView manifest(json);
+  if (const Status valid = check_manifest(manifest); !valid) return valid.error();
+  if (manifest["kind"].text() != "Connector") return {};
+
+  const auto document = connector_from_manifest(manifest);
+  if (!document) return document.error();
+  add_field(json, "document", *document);
+  return {};
+}
+
 Expected<std::vector<std::string>> read_manifests(const std::string& path) {
   const auto text = LineReader(path).rest();
   if (!text) return text.error();
   auto manifests = yaml_to_json(*text);
   if (!manifests) return Outcome(Exit::user, path + ": " + manifests.error().what);
   for (std::size_t i = 0; i < manifests->size(); ++i)
-    if (const Status valid = check_manifest(JsonView((*manifests)[i])); !valid)
-      return Outcome(Exit::user, fmt::format("{}: document {}: {}", path, i + 1, valid.error().what));
-  // A group needs its queue.
+    if (const Outcome valid = prepare_manifest((*manifests)[i]); !valid.ok())
+      return Outcome(Exit::user, fmt::format("{}: document {}: {}", path, i + 1, valid.message));
+
+  // A group needs its queue, and a source should find its queue configured.
   std::ranges::stable_partition(
       *manifests, [](const std::string& json) { return JsonView(json)["kind"].text() == "Queue"; });
   return *std::move(manifests);
@@ -222,7 +297,7 @@ Outcome run_apply(Invocation& in) {
 
 Command apply_command() {
   return {.name = "apply",
-          .summary = "Create and update queues and consumer groups from YAML",
+          .summary = "Create and update queues, consumer groups and connectors from YAML",
           .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
                       {"--dry-run", Type::flag, "Show the changes and make none"}},
           .examples = {"queenctl apply --file queues.yaml --dry-run",
@@ -236,8 +311,13 @@ Command apply_command() {
               "values. A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
               "that exists is\n"
               "never moved, and creating one also creates the partition Default. A limit of null is "
-              "inherited. Nothing is\n"
-              "deleted. The status is 4 if nothing differs."};
+              "inherited.\n"
+              "A Connector has name, connection, and source or sink, as in the API. Its connection can have "
+              "passwordEnv or\n"
+              "passwordFile in place of password. Settings that it omits get their defaults, but enabled and "
+              "the password\n"
+              "keep their values. What its database lacks is a warning.\n"
+              "Nothing is deleted. The status is 4 if nothing differs."};
 }
 
 }  // namespace queen::cli

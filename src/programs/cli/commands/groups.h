@@ -22,6 +22,7 @@ Group lag_commands();  // lag, replay; in cg.cc
 Group messages_commands();
 Group dlq_commands();  // in messages.cc
 Group kv_commands();
+Group connector_commands();
 Group lake_commands();
 Group data_commands();
 Group backup_commands();  // backup, verify-backup, restore

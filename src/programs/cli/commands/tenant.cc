@@ -47,6 +47,18 @@ Outcome create_tenant(Invocation& in) {
                         {{"password-file", "password"}});
 }
 
+// Only the pass of a purge that has removed a source reports its slot.
+void report_slots_left(Invocation& in, const JsonView& pass) {
+  for (const JsonView& cluster : pass["clusters"].elements())
+    for (const JsonView& left : cluster["slots_left"].elements())
+      in.out().note(
+          fmt::format("The slot of the source {} could not be dropped, and may fill the disk of {}:{}. In "
+                      "the database {}, "
+                      "run: SELECT pg_drop_replication_slot('{}')",
+                      left["connector"].text(), left["host"].text(), left["port"].text(),
+                      left["database"].text(), left["slot"].text()));
+}
+
 Outcome delete_tenant(Invocation& in) {
   const auto marked =
       fetch_json(in,
@@ -60,6 +72,7 @@ Outcome delete_tenant(Invocation& in) {
     const auto pass = fetch_json(
         in, {.method = "POST", .path = "/api/cp/tenants/{TENANT}/purge", .retry = Retry::idempotent});
     if (!pass) return pass.error();
+    report_slots_left(in, JsonView(*pass));
     done = JsonView(*pass)["done"].json() != "false";
   }
   return run_call(in, {.method = "DELETE",

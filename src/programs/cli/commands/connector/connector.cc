@@ -1,0 +1,300 @@
+// `queenctl connector`: PostgreSQL sources and sinks.
+#include <fmt/format.h>
+
+#include "cli/commands/connector/document.h"
+#include "cli/commands/connector/report.h"
+#include "cli/commands/groups.h"
+#include "cli/framework/api_call.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::string_view kConnectorPath = "/api/v1/connectors/{NAME}";
+constexpr Option kConnectorArgument{"NAME", Type::text, "The connector"};
+constexpr Option kDatabaseUrlArgument{"URL", Type::text,
+                                      "postgres://user@host:5432/database, as the nodes reach it"};
+constexpr Option kWaitForConnector{"--wait", Type::flag,
+                                   "Return once a source has copied its tables, or a sink runs"};
+constexpr Option kConnectorTimeout{"--timeout", Type::duration,
+                                   "The longest wait. Without it, only an error ends the wait"};
+
+// Prints `sentence` about the connector in `body`, after waiting for it if --wait was given.
+Outcome report_started_connector(Invocation& in, const std::string& path, const std::string& body,
+                                 const std::string& sentence) {
+  if (!in.flag("wait")) {
+    in.out().result(body, fmt::format("{}; `queenctl connector describe {}` shows how it is doing", sentence,
+                                      *in.text("NAME")));
+    return {};
+  }
+
+  const auto working = await_connector(in, path);
+  if (!working) return {working.error().exit, fmt::format("{}, but {}", sentence, working.error().message)};
+  in.out().result(*working, fmt::format("{}; it is {}", sentence, JsonView(*working)["status.phase"].text()));
+  return {};
+}
+
+Outcome create_connector(Invocation& in, const Expected<std::string>& document) {
+  const std::string name = *in.text("NAME");
+  const auto path = connector_path(name);
+  if (!path) return path.error();
+  if (!document) return document.error();
+
+  // A PUT replaces the whole document, so a source would lose the tables that this command does not name.
+  const auto stored = in.send({.path = *path});
+  if (!stored) return stored.error();
+  if (!stored->ok() && stored->status != 404) return failure_of(*stored);
+  if (stored->ok() && !in.flag("replace"))
+    return {Exit::user, fmt::format("the connector {} exists; --replace replaces all its settings", name)};
+
+  if (in.flag("check") || in.flag("dry-run")) {
+    const auto check = request_connector_check(in, *path, *document);
+    if (!check) return check.error();
+    const JsonView result(*check);
+    if (in.flag("dry-run")) return print_connector_check(in.out(), result);
+    if (!result["ok"].is_true())
+      return {Exit::user, print_connector_check(in.out(), result).message + "; nothing was changed"};
+  }
+
+  const auto body = in.call({.method = "PUT", .path = *path, .body = *document, .retry = Retry::idempotent});
+  if (!body) return body.error();
+  return report_started_connector(in, *path, *body, (stored->ok() ? "Replaced " : "Created ") + name);
+}
+
+Outcome describe_connector(Invocation& in) {
+  const auto path = connector_path(*in.text("NAME"));
+  if (!path) return path.error();
+  const auto body = in.call({.path = *path});
+  if (!body) return body.error();
+
+  print_connector(in.out(), JsonView(*body));
+  return {};
+}
+
+Outcome check_connector(Invocation& in) {
+  const auto path = connector_path(*in.text("NAME"));
+  if (!path) return path.error();
+  const auto document = in.has("file") ? connector_from_file(*in.text("file")) : in.call({.path = *path});
+  if (!document) return document.error();
+
+  const auto check = request_connector_check(in, *path, *document);
+  return check ? print_connector_check(in.out(), JsonView(*check)) : check.error();
+}
+
+Outcome wait_for_connector(Invocation& in) {
+  const auto path = connector_path(*in.text("NAME"));
+  if (!path) return path.error();
+  const auto body = await_connector(in, *path);
+  if (!body) return body.error();
+
+  in.out().result(*body, fmt::format("{} is {}", *in.text("NAME"), JsonView(*body)["status.phase"].text()));
+  return {};
+}
+
+Outcome set_connector_enabled(Invocation& in, bool enabled) {
+  const std::string name = *in.text("NAME");
+  const auto path = connector_path(name);
+  if (!path) return path.error();
+  const auto stored = in.call({.path = *path});
+  if (!stored) return stored.error();
+  const JsonView connector(*stored);
+  if (is_connector_enabled(connector) == enabled) {
+    in.out().result(*stored, "Nothing to do");
+    return Exit::nothing;
+  }
+
+  const auto body = in.call({.method = "PUT", .path = *path, .body = with_enabled(connector, enabled)});
+  if (!body) return body.error();
+  if (enabled) return report_started_connector(in, *path, *body, "Enabled " + name);
+
+  if (connector["kind"].text() == "source")
+    in.out().note("warning: the database keeps all its WAL until the source is enabled or deleted");
+  in.out().result(*body, "Disabled " + name);
+  return {};
+}
+
+Outcome resync_connector(Invocation& in) {
+  const auto path = connector_path(*in.text("NAME"));
+  if (!path) return path.error();
+  const auto body =
+      fetch_json(in, {.method = "POST",
+                      .path = in.flag("force") ? "/api/v1/connectors/{NAME}/resync?force=true"
+                                               : "/api/v1/connectors/{NAME}/resync",
+                      .confirm = "Discard the position of source {NAME} and copy its tables again"});
+  if (!body) return body.error();
+  return report_started_connector(in, *path, *body, "Began a resync of " + *in.text("NAME"));
+}
+
+Outcome delete_connector(Invocation& in) {
+  const std::string name = *in.text("NAME");
+  const auto path = connector_path(name);
+  if (!path) return path.error();
+  const bool keep_slot = in.flag("keep-slot");
+  const auto body =
+      fetch_json(in, {.method = "DELETE",
+                      .path = keep_slot ? "/api/v1/connectors/{NAME}?dropSlot=false" : kConnectorPath,
+                      .confirm = "Delete connector {NAME}"});
+  if (!body) return body.error();
+
+  if (JsonView(*body)["deleting"].is_true()) {
+    if (Outcome gone = await_connector_deletion(in, *path); !gone.ok()) return gone;
+  } else if (keep_slot) {
+    in.out().note("warning: a slot keeps all WAL until it is dropped with pg_drop_replication_slot()");
+  }
+  in.out().result(fmt::format(R"({{"name":{},"deleted":true}})", json_string(name)), "Deleted " + name);
+  return {};
+}
+
+std::vector<Option> with_creation_options(std::vector<Option> options) {
+  options.insert(options.end(),
+                 {{"--check", Type::flag, "Check the database first; --check=false skips that", "", "true"},
+                  {"--dry-run", Type::flag, "Only check the database"},
+                  {"--replace", Type::flag, "Replace the settings of a connector that exists"},
+                  kWaitForConnector,
+                  kConnectorTimeout});
+  return options;
+}
+
+std::vector<Option> with_connection_options(std::vector<Option> options) {
+  options.insert(
+      options.end(),
+      {{"--password-file", Type::file, "Read the password from this file; - for stdin (PGPASSWORD)"},
+       {"--ssl-mode", Type::text, "disable, prefer (the default), require or verify-full"},
+       {"--ssl-root-cert", Type::file, "The CA certificates that the nodes trust for this database"}});
+  return with_creation_options(std::move(options));
+}
+
+Command connector_source_command() {
+  return {
+      .name = "source",
+      .summary = "Create a connector that pushes the changes of tables, or the rows of an outbox",
+      .options = with_connection_options(
+          {kConnectorArgument,
+           kDatabaseUrlArgument,
+           {"--table", Type::list, "TABLE or TABLE=QUEUE: push its rows, and then every change"},
+           {"--outbox", Type::list, "TABLE or TABLE=QUEUE: push each inserted row as a plain message"},
+           {"--queue", Type::text, "The queue of the tables that name none; by default the table's name"},
+           {"--hash", Type::integer, "Spread a table over this many partitions, instead of one for each row"},
+           {"--partition-by", Type::text, "key (the default), single, or columns separated by commas"},
+           {"--snapshot", Type::text, "initial (the default) copies the existing rows; never does not"}}),
+      .examples = {"queenctl connector source shop postgres://queen@db/shop --table orders --hash 16 --wait",
+                   "queenctl connector source events postgres://queen@db/shop --outbox outbox=order-events"},
+      .run = [](Invocation& in) { return create_connector(in, source_from_options(in)); },
+      .details =
+          "If the check finds problems, it prints each with the SQL that fixes it, and creates nothing."};
+}
+
+Command connector_sink_command() {
+  return {.name = "sink",
+          .summary = "Create a connector that writes the messages of a queue to a table",
+          .options = with_connection_options(
+              {kConnectorArgument,
+               kDatabaseUrlArgument,
+               {"--queue!", Type::text, "The queue to read"},
+               {"--table", Type::text, "The table to write, which must exist"},
+               {"--mode", Type::text, "append (the default), upsert, or cdc for the events of a source"},
+               {"--key", Type::text,
+                "The columns that identify a row, separated by commas; by default the primary key"},
+               {"--statement", Type::text, "Instead of --table and --mode: SQL to run for each message"},
+               {"--param", Type::list, "The value of $1, $2 and so on, such as $.total or @partition"},
+               {"--workers", Type::integer, "How many connections write at once"}}),
+          .examples = {"queenctl connector sink copy postgres://queen@db/reports --queue orders --table "
+                       "orders --mode cdc"},
+          .run = [](Invocation& in) { return create_connector(in, sink_from_options(in)); },
+          .details =
+              "If the check finds problems, it prints each with the SQL that fixes it, and creates nothing."};
+}
+
+Command connector_create_command() {
+  return {
+      .name = "create",
+      .summary = "Create a connector from a file, which can have every setting",
+      .options = with_creation_options(
+          {kConnectorArgument, {"-f,--file!", Type::file, "Its document as YAML or JSON; - for stdin"}}),
+      .examples = {"queenctl connector create shop --file shop.yaml --wait"},
+      .run = [](Invocation& in) { return create_connector(in, connector_from_file(*in.text("file"))); },
+      .details = "The file is a Connector of `queenctl apply`, or what `connector describe -o yaml` prints."};
+}
+
+Command connector_list_command() {
+  return {.name = "list",
+          .summary = "List the connectors with their phase, the lag of their slot and their error",
+          .examples = {"queenctl connector list"},
+          .run = calls({.path = "/api/v1/connectors",
+                        .view = {"connectors",
+                                 {{"NAME", "name"},
+                                  {"KIND", "kind"},
+                                  {"PHASE", "status.phase"},
+                                  {"SLOT-LAG", "status.slotLagBytes", Unit::bytes},
+                                  {"MESSAGES", "status.messages"},
+                                  {"ERROR", "status.error.code"}}}})};
+}
+
+Command connector_delete_command() {
+  return {
+      .name = "delete",
+      .summary = "Delete a connector, and a source's slot and managed publication",
+      .options = {kConnectorArgument,
+                  {"--keep-slot", Type::flag, "Leave the database as it is, for example because it is gone"},
+                  {"--timeout", Type::duration, "The longest wait until the slot is dropped", "", "30s"},
+                  kYesOption},
+      .examples = {"queenctl connector delete shop --yes"},
+      .run = delete_connector,
+      .details = "Queues, messages and tables stay."};
+}
+
+}  // namespace
+
+Group connector_commands() {
+  return {
+      .name = "connector",
+      .summary = "Move data between PostgreSQL and queues",
+      .commands = {
+          connector_source_command(),
+          connector_sink_command(),
+          connector_create_command(),
+          connector_list_command(),
+          {.name = "describe",
+           .summary = "Show a connector with the progress of its copy, and its error with the remedy",
+           .options = {kConnectorArgument},
+           .examples = {"queenctl connector describe shop"},
+           .run = describe_connector},
+          {.name = "check",
+           .summary = "Name each setting or privilege that the database lacks, with the SQL that fixes it",
+           .options = {kConnectorArgument,
+                       {"-f,--file", Type::file,
+                        "Check this document instead of the stored one; - for stdin"}},
+           .examples = {"queenctl connector check shop"},
+           .run = check_connector,
+           .details = "The status is 1 if there is a problem."},
+          {.name = "wait",
+           .summary = "Wait until a source has copied its tables, or a sink runs",
+           .options = {kConnectorArgument, kConnectorTimeout},
+           .examples = {"queenctl connector wait shop --timeout 10m"},
+           .run = wait_for_connector,
+           .details =
+               "The status is 2 if the time is over or, without --timeout, if the connector has an error."},
+          {.name = "disable",
+           .summary = "Stop a connector and keep its position",
+           .options = {kConnectorArgument},
+           .examples = {"queenctl connector disable shop"},
+           .run = [](Invocation& in) { return set_connector_enabled(in, false); },
+           .details = "The slot of a disabled source keeps all WAL, which fills the disk of the database."},
+          {.name = "enable",
+           .summary = "Continue a disabled connector from its position",
+           .options = {kConnectorArgument, kWaitForConnector, kConnectorTimeout},
+           .examples = {"queenctl connector enable shop --wait"},
+           .run = [](Invocation& in) { return set_connector_enabled(in, true); }},
+          {.name = "resync",
+           .summary = "Start a source again with a new slot and a new copy",
+           .options = {kConnectorArgument,
+                       {"--force", Type::flag, "Even if messages of an outbox are lost or repeated"},
+                       kWaitForConnector,
+                       kConnectorTimeout,
+                       kYesOption},
+           .examples = {"queenctl connector resync shop --yes --wait"},
+           .run = resync_connector,
+           .details = "Every row is pushed again. Deletions that the source had not yet read get no event."},
+          connector_delete_command()}};
+}
+
+}  // namespace queen::cli

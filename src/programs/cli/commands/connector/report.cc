@@ -1,0 +1,197 @@
+#include "cli/commands/connector/report.h"
+
+#include <fmt/format.h>
+
+#include "base/clock.h"
+#include "base/time_units.h"
+#include "cli/commands/connector/document.h"
+#include "cli/framework/interrupt.h"
+#include "cli/framework/progress.h"
+#include "json/writer.h"
+
+namespace queen::cli {
+namespace {
+
+constexpr std::int64_t kConnectorPollMs = 100;
+
+// Paces a loop that polls, and ends it after --timeout.
+class ConnectorPoll {
+ public:
+  explicit ConnectorPoll(const Invocation& in) : timeout_ms_(in.integer("timeout")) {}
+
+  // Returns false if the time is over.
+  bool pause() {
+    if (timeout_ms_ && (clock_.mono_us() - start_us_) / kMsUs >= *timeout_ms_) return false;
+    return sleep_ms(kConnectorPollMs);
+  }
+
+ private:
+  const std::optional<std::int64_t> timeout_ms_;
+  SystemClock clock_;
+  const std::int64_t start_us_ = clock_.mono_us();
+};
+
+std::string connector_error_text(JsonView error) {
+  return fmt::format("{}: {}", error["code"].text(), error["message"].text());
+}
+
+std::string copy_progress_text(JsonView copy) {
+  const JsonView estimate = copy["rowsEstimate"];
+  const std::string total = estimate.is_null() ? "" : fmt::format(" of about {}", estimate.integer());
+  return fmt::format("{}{} rows; {} of {} tables done, now {}", copy["rows"].integer(), total,
+                     copy["tablesDone"].integer(), copy["tables"].integer(), copy["table"].text());
+}
+
+std::string table_layout_text(JsonView table) {
+  if (table["outbox"].is_true()) return "outbox";
+  if (const JsonView hash = table["partitionBy.hash"]; !hash.is_null())
+    return fmt::format("{} hashed partitions", hash.integer());
+  return "partitioned by " + table["partitionBy"].text();
+}
+
+void add_source_facts(JsonObject& facts, JsonView source, JsonView status) {
+  for (const JsonView table : source["tables"].elements())
+    facts.text("Table", fmt::format("{} -> queue {}, {}", table["table"].text(), table["queue"].text(),
+                                    table_layout_text(table)));
+  if (!status["snapshot"].is_null()) facts.text("Copy", copy_progress_text(status["snapshot"]));
+
+  facts.text("Slot", source["slot"].text());
+  if (const JsonView lag = status["slotLagBytes"]; !lag.is_null()) {
+    const bool bounded = status["slotBounded"].is_true();
+    facts.text("Slot lag",
+               human_bytes(lag.number()) +
+                   (bounded ? "" : ", without a limit; set max_slot_wal_keep_size in PostgreSQL"));
+  }
+  facts.text("Position", status["pointerLsn"].text());
+}
+
+void add_sink_facts(JsonObject& facts, JsonView sink) {
+  facts.text("Queue", fmt::format("{}, as group {}", sink["queue"].text(), sink["consumerGroup"].text()));
+  facts.text("Mode", sink["mode"].text());
+  if (sink["mode"].text() == "sql") {
+    facts.text("Statement", sink["statement"].text());
+  } else {
+    facts.text("Table", sink["table"].text());
+  }
+}
+
+// A count that is usually 0 is left out while it is.
+void add_connector_counts(JsonObject& facts, JsonView status) {
+  facts.add("Messages", status["messages"].integer());
+  for (const auto& [label, field] : {std::pair{"Rejected outbox rows", "rejected"},
+                                     {"Skipped TRUNCATEs", "truncatesSkipped"},
+                                     {"Already applied", "skipped"},
+                                     {"Dead letters", "deadLetters"},
+                                     {"Held partitions", "held"},
+                                     {"Removed unread", "removedUnread"}})
+    if (status[field].integer() > 0) facts.add(label, status[field].integer());
+}
+
+void print_connector_problem(Output& out, JsonView problem) {
+  out.colored(problem["code"].text() + ": ", Color::red);
+  out.lines(problem["message"].text());
+}
+
+void show_copy_progress(Progress& progress, JsonView copy) {
+  const auto rows = static_cast<std::uint64_t>(copy["rows"].integer());
+  progress.update(rows, static_cast<std::uint64_t>(copy["rowsEstimate"].integer()));
+}
+
+Outcome unfinished_wait(const std::string& name, JsonView status) {
+  if (!status["error"].is_null())
+    return {Exit::server, fmt::format("{} has stopped with {}", name, connector_error_text(status["error"]))};
+  return {Exit::server,
+          fmt::format("{} is still in the phase {} after --timeout", name, status["phase"].text())};
+}
+
+}  // namespace
+
+void print_connector(Output& out, JsonView connector) {
+  if (out.format() != Format::table) {
+    out.document(connector.json());
+    return;
+  }
+
+  const JsonView status = connector["status"], connection = connector["connection"];
+  const std::string since = status["since"].is_null() ? "" : " since " + status["since"].text();
+  JsonObject facts;
+  facts.text("Name", connector["name"].text()).text("Kind", connector["kind"].text());
+  facts.text("Phase", connector["deleting"].is_true() ? "being deleted" : status["phase"].text() + since);
+  facts.text("Database",
+             fmt::format("{} at {}:{}, as {}", connection["database"].text(), connection["host"].text(),
+                         connection["port"].text(), connection["user"].text()));
+
+  if (connector["kind"].text() == "source") {
+    add_source_facts(facts, connector["source"], status);
+  } else {
+    add_sink_facts(facts, connector["sink"]);
+  }
+  add_connector_counts(facts, status);
+  out.document(facts.str());
+
+  if (status["error"].is_null()) return;
+  out.line("");
+  print_connector_problem(out, status["error"]);
+}
+
+Expected<std::string> request_connector_check(Invocation& in, const std::string& path, std::string document) {
+  return in.call({.method = "POST", .path = path + "/check", .body = std::move(document)});
+}
+
+Outcome print_connector_check(Output& out, JsonView check) {
+  if (check["ok"].is_true()) {
+    out.result(check.json(), "The database is ready");
+    return {};
+  }
+
+  const auto problems = check["problems"].elements();
+  if (out.format() == Format::table) {
+    for (const JsonView problem : problems) print_connector_problem(out, problem);
+  } else {
+    out.document(check.json(), {.rows = "problems"});
+  }
+  return {Exit::user,
+          fmt::format("the check found {} problem{}", problems.size(), problems.size() == 1 ? "" : "s")};
+}
+
+Expected<std::string> await_connector(Invocation& in, const std::string& path) {
+  ConnectorPoll poll(in);
+  Progress progress(in.out(), "Rows copied", Unit::none);
+  while (true) {
+    auto body = in.call({.path = path});
+    if (!body) return body;
+    const JsonView connector(*body), status = connector["status"], copy = status["snapshot"];
+    const std::string name = connector["name"].text(), phase = status["phase"].text();
+
+    if (connector["deleting"].is_true()) return Outcome(Exit::user, name + " is being deleted");
+    if (!is_connector_enabled(connector))
+      return Outcome(Exit::user, fmt::format("{0} is disabled; run `queenctl connector enable {0}`", name));
+    if (phase == "running" || (phase == "streaming" && copy.is_null())) return body;
+
+    // A connector keeps trying, so a caller who has set a limit waits through errors. The code `broker` also
+    // stands for a change of the leader, which needs nobody's help.
+    const bool gives_up = phase == "error" && !in.has("timeout") && status["error.code"].text() != "broker";
+    if (!copy.is_null()) show_copy_progress(progress, copy);
+    if (gives_up || !poll.pause()) return unfinished_wait(name, status);
+  }
+}
+
+Outcome await_connector_deletion(Invocation& in, const std::string& path) {
+  ConnectorPoll poll(in);
+  while (true) {
+    const auto response = in.send({.path = path});
+    if (!response) return response.error();
+    if (response->status == 404) return {};
+    if (!response->ok()) return failure_of(*response);
+    if (poll.pause()) continue;
+
+    const JsonView error = JsonView(response->body)["status.error"];
+    return {
+        Exit::server,
+        fmt::format("the slot is not dropped yet{}. The node keeps trying. If the database is gone for good, "
+                    "repeat this with --keep-slot",
+                    error.is_null() ? "" : " (" + connector_error_text(error) + ")")};
+  }
+}
+
+}  // namespace queen::cli

@@ -1,0 +1,77 @@
+// The PostgreSQL sources and sinks of the tenant.
+import { ApiError, path, request } from './http';
+
+export interface SourceTable {
+  table: string;
+  queue: string;
+  partitionBy?: 'key' | 'single' | string[] | { hash: number } | null;
+  outbox?: boolean;
+}
+
+export interface Copy {
+  table: string;
+  tablesDone: number;
+  tables: number;
+  rows: number;
+  /** Null if a table has never been analyzed. */
+  rowsEstimate: number | null;
+}
+
+/** The counts start at 0 whenever the connector starts on a node. */
+export interface ConnectorStatus {
+  phase: 'connecting' | 'waiting_for_slot' | 'snapshot' | 'streaming' | 'running' | 'disabled' | 'error';
+  since: string | null;
+  messages: number;
+  /** The message includes the remedy. */
+  error: { code: string; message: string } | null;
+  // Only a source has these.
+  pointerLsn?: string | null;
+  slotLagBytes?: number | null;
+  slotBounded?: boolean | null;
+  snapshot?: Copy | null;
+  truncatesSkipped?: number;
+  rejected?: number;
+  // Only a sink has these.
+  skipped?: number;
+  deadLetters?: number;
+  held?: number;
+  removedUnread?: number;
+}
+
+export interface Connector {
+  name: string;
+  kind: 'source' | 'sink';
+  enabled: boolean;
+  deleting?: boolean;
+  connection: { host: string; port: number; database: string; user: string; sslMode: string };
+  source?: { tables: SourceTable[]; slot: string; publication: string };
+  sink?: { queue: string; mode: string; consumerGroup: string; table?: string; statement?: string };
+  status: ConnectorStatus;
+  state?: { lease: { node: number } | null };
+}
+
+const routeOf = (name: string) => path`api/v1/connectors/${name}`;
+
+export const getConnectors = async (signal: AbortSignal) =>
+  (await request<{ connectors: Connector[] }>('GET', 'api/v1/connectors', { signal })).connectors;
+
+/** Returns null if there is no such connector. */
+export const getConnector = (signal: AbortSignal, name: string) =>
+  request<Connector>('GET', routeOf(name), { signal }).catch((error) => {
+    if (error instanceof ApiError && error.status === 404) return null;
+    throw error;
+  });
+
+/** A PUT replaces every setting, so this reads them again just before. The password stays. */
+export async function setConnectorEnabled(name: string, enabled: boolean) {
+  const current = await request<Connector>('GET', routeOf(name));
+  await request('PUT', routeOf(name), { body: { ...current, enabled } });
+}
+
+export const resyncConnector = (name: string) => request('POST', `${routeOf(name)}/resync`);
+
+/** `deleting` means that a source stays until its slot has been dropped. */
+export const deleteConnector = (name: string, keepSlot: boolean) =>
+  request<{ deleting?: boolean }>('DELETE', routeOf(name), {
+    query: { dropSlot: keepSlot ? false : undefined },
+  });

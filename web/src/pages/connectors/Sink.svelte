@@ -1,0 +1,24 @@
+<script lang="ts">
+  import type { Connector, ConnectorStatus } from '../../api/connectors';
+  import { count } from '../../lib/format';
+  import { href } from '../../lib/route.svelte';
+  import Stats from '../../ui/Stats.svelte';
+
+  let { sink, status }: { sink: NonNullable<Connector['sink']>; status: ConnectorStatus } = $props();
+
+  const { queue, consumerGroup: group } = $derived(sink);
+</script>
+
+<Stats
+  stats={[
+    { label: 'Messages', value: count(status.messages), note: 'Since the last change of leader' },
+    { label: 'Already applied', value: count(status.skipped) },
+    { label: 'Dead letters', value: count(status.deadLetters), tone: !!status.deadLetters && 'warn' },
+    { label: 'Held partitions', value: count(status.held), tone: !!status.held && 'bad' },
+    { label: 'Removed unread', value: count(status.removedUnread), tone: !!status.removedUnread && 'bad' },
+  ]}
+/>
+<p>
+  It reads <a href={href('queues', { queue })}>{queue}</a> as the consumer group
+  <a href={href('groups', { queue, group })}>{group}</a>, whose page shows its lag.
+</p>

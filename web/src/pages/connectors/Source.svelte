@@ -1,0 +1,63 @@
+<script lang="ts">
+  import type { ConnectorStatus, SourceTable } from '../../api/connectors';
+  import { bytes, count, plural } from '../../lib/format';
+  import { href } from '../../lib/route.svelte';
+  import Card from '../../ui/Card.svelte';
+  import Meter from '../../ui/Meter.svelte';
+  import Stats from '../../ui/Stats.svelte';
+  import Table from '../../ui/Table.svelte';
+
+  let { tables, status }: { tables: SourceTable[]; status: ConnectorStatus } = $props();
+
+  const COLUMNS = [{ title: 'Table' }, { title: 'Queue' }, { title: 'Partitions' }];
+  const copy = $derived(status.snapshot);
+
+  function layoutOf({ outbox, partitionBy }: SourceTable): string {
+    if (outbox) return 'Outbox: named by each row';
+    if (partitionBy === 'single') return 'One';
+    if (!partitionBy || partitionBy === 'key') return 'One for each row';
+    if (Array.isArray(partitionBy)) return `One for each ${partitionBy.join(', ')}`;
+    return `${count(partitionBy.hash)}, by the hash of the key`;
+  }
+</script>
+
+<Stats
+  stats={[
+    { label: 'Messages', value: count(status.messages), note: 'Since the last change of leader' },
+    {
+      label: 'Slot lag',
+      value: bytes(status.slotLagBytes),
+      note: status.slotBounded === false ? 'No limit: max_slot_wal_keep_size is not set' : undefined,
+    },
+    { label: 'Rejected outbox rows', value: count(status.rejected), tone: !!status.rejected && 'warn' },
+    {
+      label: 'Skipped TRUNCATEs',
+      value: count(status.truncatesSkipped),
+      tone: !!status.truncatesSkipped && 'warn',
+    },
+  ]}
+/>
+
+{#if copy}
+  <Card title="Copy" note="{count(copy.tablesDone)} of {plural(copy.tables, 'table')} done">
+    <p>The copy is at {copy.table}.</p>
+    {#if copy.rowsEstimate}
+      <Meter
+        share={copy.rows / copy.rowsEstimate}
+        text="{count(copy.rows)} of about {plural(copy.rowsEstimate, 'row')}"
+      />
+    {:else}
+      <p>{plural(copy.rows, 'row')} so far. PostgreSQL has no estimate of the total until ANALYZE has run.</p>
+    {/if}
+  </Card>
+{/if}
+
+<Card title="Tables" note={count(tables.length)} flush>
+  <Table rows={tables} columns={COLUMNS} key={({ table }) => table}>
+    {#snippet cells(row)}
+      <td>{row.table}</td>
+      <td><a href={href('queues', { queue: row.queue })}>{row.queue}</a></td>
+      <td>{layoutOf(row)}</td>
+    {/snippet}
+  </Table>
+</Card>
