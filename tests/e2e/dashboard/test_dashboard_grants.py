@@ -123,6 +123,7 @@ def test_no_page_makes_a_request_that_a_reader_is_refused(tab_of, narrowed):
         (name, {})
         for name in ("overview", "queues", "groups", "dead-letters", "lake", "cluster", "state", "access", "tenants")
     ]
+    pages.append(("connectors", {}))
     pages += [
         (name, {"queue": "payments", **params})
         for name, params in (
@@ -180,7 +181,7 @@ def test_a_user_of_the_proxy_without_access_is_refused_only_a_queue_that_it_name
 
     tab = visit(url).open().sign_in(Email="admin@acme.example", Password=PASSWORD)
     expect(tab.main).to_contain_text("No queues to show")
-    for name in ("tenants", "queues", "groups", "dead-letters", "lake", "state", "access"):
+    for name in ("tenants", "queues", "groups", "dead-letters", "lake", "connectors", "state", "access"):
         assert offered(tab.open(name)) == set(), name
         assert tab.faults == [], name
     tab.expected_fault = "summary?queue=invoices"

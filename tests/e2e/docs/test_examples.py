@@ -14,6 +14,7 @@ import pytest
 
 from harness import GO_ENVIRONMENT, ROOT
 from kafka_support import bootstrap_of, kafka_env
+from postgres import Postgres
 from sink_settings import FAST
 from tokens import HMAC_SETTINGS, call, token
 from waiting import DEADLINE_SECONDS, wait_until
@@ -40,6 +41,14 @@ def test_the_order_pipeline(make_broker, bucket):
     sink = bucket.settings("*", **FAST, QUEEN_S3_FORMAT="parquet", QUEEN_S3_TABLE="iceberg")
     broker = make_broker(**sink).start()
     check_output("orders/pipeline.py", QUEEN_URL=broker.url(""), **sink)
+
+
+@pytest.mark.full
+def test_the_order_service_with_an_outbox(broker):
+    with contextlib.closing(Postgres()) as server:
+        database = server.start().database()
+        check_output("outbox/shop.py", QUEEN_URL=broker.url(""), DATABASE_URL=database.url())
+        wait_until(lambda: not database.slots())
 
 
 def test_the_paced_webhooks(broker):

@@ -81,7 +81,7 @@ def test_every_alert_has_its_runbook_entry():
 def test_the_documentation_lists_exactly_the_metrics_of_the_source():
     sources = [
         path
-        for module in ("app", "ops", "sink", "proxy", "kafka", "placement")
+        for module in ("app", "ops", "sink", "proxy", "kafka", "placement", "postgres")
         for path in ROOT.glob(f"src/*/{module}/**/*.cc")
         if "tests" not in path.parts[-2:]
     ]
@@ -146,13 +146,14 @@ def dashboard_queries() -> list[str]:
 
 def alert_selectors() -> set[str]:
     """The series that the alerts read. Only a failing bucket has series with the codes of errors. Those of placement
-    are read in cluster/test_placement_balance.py."""
+    are read in cluster/test_placement_balance.py, and those of connectors in postgres/test_meets.py."""
     selectors = {
         selector
         for rule in ALERTS.values()
         for selector in re.findall(r"\b(?:queen_\w+|up)\b(?:\{.*?\})?", rule["expr"])
     }
-    return {re.sub(r"\{code=~.*", '{code!=""}', selector) for selector in selectors if "_placement_" not in selector}
+    elsewhere = ("queen_placement_", "queen_pg_")
+    return {re.sub(r"\{code=~.*", '{code!=""}', each) for each in selectors if not each.startswith(elsewhere)}
 
 
 def use_every_feature(node) -> None:

@@ -33,9 +33,10 @@ def test_every_route_names_an_unknown_parameter_and_field(broker):
                     "{queue}/purge",
                     "/redrives",
                     "/erasure",
+                    "/connectors/{name}/check",
                 )
             )
-            controls = controls or (method, path) == ("put", "/api/v1/access/rules/{subject}")
+            controls = controls or (method == "put" and path.startswith(("/api/v1/access/", "/api/v1/connectors/")))
             if (
                 controls
                 or path in ("/api/v1/transaction", "/streams/v1/cycle")

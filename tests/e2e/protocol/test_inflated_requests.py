@@ -292,7 +292,7 @@ def sweep(work, select: Callable[[list], list], only: str | None = None) -> None
     node with all of it."""
     findings, never_accepted, operations = [], [], None
     while operations != []:
-        with small_node(work / uuid.uuid4().hex, tenants=0) as node:
+        with small_node(work / uuid.uuid4().hex, tenants=0, QUEEN_CONNECTORS_HOSTS="db.example") as node:
             # The plan `pro` has every feature, and higher limits.
             tenant = lift_rate_limits(node.proxy.provision("sweep", plan="pro"))
             document = node.broker.get("/openapi.json").json()

@@ -28,8 +28,8 @@ ON_QUEUES, ON_KEYS = ["produce", "consume", "read", "manage"], ["read", "write"]
 CLUSTER_WIDE = NODE_WIDE + "|/api/v1/access/(rules.*|check)"
 # These are patterns of places: the id of an operation, then the path of a name in its request.
 # These fail without grants too: the schema allows more than the route, a table outlives its queue, and
-# only a key can mint.
-INVALID = r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|mintClientToken"
+# only a key can mint. The grants of connectors are tested in tests/e2e/postgres/test_routes.py.
+INVALID = r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|mintClientToken|.*Connector\b"
 # A foreign name here is ignored, or fails only its own item.
 TOLERATED = r"putLakeColumns.body|claimStreamsPartitions.body.partition_ids|icebergReportMetrics"
 # A tenant has one set of query names, so a refusal tells that the name is taken (docs/reference/access.md).
@@ -39,7 +39,7 @@ IN_BACKGROUND = r"startRedrive|erasePartition"
 # These neither show nor change any of the data that a party has here.
 REACH_NOTHING = (
     r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|"
-    r"acknowledge|compact|decode|repair)Lake"
+    r"acknowledge|compact|decode|repair)Lake|.*Connector$"
 )
 # decodeLakeTable needs a sink with a schema registry. No message has a schema, so nothing connects to it.
 REGISTRY_URL = "http://127.0.0.1:1"

@@ -23,6 +23,8 @@ LEVELS = [
         "admin",
         r"POST .*/erasure|(POST|PUT|DELETE) /api/v1/lake/queues/x/(compact|decode|repair|continue|retention|table)",
     ),
+    ("admin", r"(POST|PUT|DELETE) /api/v1/connectors/.*"),
+    ("read-only", r"GET /api/v1/connectors.*"),
     ("read-only", r"(GET|HEAD) /(status|metrics/prometheus|openapi.json)|\w+ /api/v1/access/self"),
     (
         "read-only",

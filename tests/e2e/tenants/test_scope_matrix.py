@@ -25,11 +25,11 @@ CLASSES = {
     "state write": r"\w+ /(kv|timers|ephemeral|locks|streams).*|POST /traces",
     "read": (
         r"GET /(advice|erasures|resources|status/|analytics|consumer-groups|messages|dlq|redrives|traces|lake).*|POST "
-        r"/resources/kv/list|\w+ /iceberg/.*"
+        r"/resources/kv/list|\w+ /iceberg/.*|GET /connectors.*"
     ),
     "admin": (
         r"(POST|DELETE) /(configure|resources/queues|consumer-groups|dlq|redrives|messages).*|(POST|PUT|DELETE) "
-        r"/lake/.*|\w+ /access/.*"
+        r"/(lake|connectors)/.*|\w+ /access/.*"
     ),
 }
 SCOPE_MAY = {
@@ -60,6 +60,7 @@ def proxy(tmp_path_factory):
             QUEEN_PROXY_JWT_SECRET=SESSION_SECRET,
             QUEEN_PROXY_OPERATOR_ENABLED="true",
             QUEEN_PROXY_OPERATORS="admin@ops.example",
+            QUEEN_CONNECTORS_HOSTS="127.0.0.1:1",
         )
 
 
@@ -208,7 +209,17 @@ def populate(tenant) -> dict[str, str]:
     )
     succeed(tenant, "POST", "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": SECRET}]})
     succeed(tenant, "PUT", "/api/v1/access/rules/s", {"grants": [{"queue": SECRET, "ops": ["read"]}]})
+    succeed(tenant, "PUT", f"/api/v1/connectors/{ids['name']}", connector(SECRET))
     return ids
+
+
+def connector(queue: str) -> dict:
+    return {
+        "kind": "source",
+        "enabled": False,
+        "connection": {"url": "postgres://queen@127.0.0.1:1/shop"},
+        "source": {"tables": [{"table": "t", "queue": queue}]},
+    }
 
 
 def timer(txn: str) -> dict:
@@ -280,6 +291,9 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/lake/queues/{queue}/retention": {"retentionSeconds": 1},
         "/iceberg/v1/{path}": {},
         "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
+        "/connectors/{name}": connector("q"),
+        "/connectors/{name}/check": connector("q"),
+        "/connectors/{name}/resync": {},
         "/access/rules/{subject}": {"grants": []},
         "/access/check": {"subject": "s", "op": "read", "queue": "q"},
         "/access/self": {"checks": []},
@@ -315,7 +329,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
 def state_of(tenant, ids: dict[str, str]) -> list:
     def without_ages(fields: dict) -> dict:
         # `segments` counts log files, and any erasure seals those of the whole node.
-        return {name: value for name, value in fields.items() if not re.search("(?i)lag|^timestamp$|^segments$", name)}
+        ages = "(?i)lag|^(timestamp|segments|since)$"
+        return {name: value for name, value in fields.items() if not re.search(ages, name)}
 
     reads = [
         "/resources/queues",
@@ -331,6 +346,7 @@ def state_of(tenant, ids: dict[str, str]) -> list:
         "/traces/{partitionId}/dead",
         "/ephemeral/queues",
         "/access/rules",
+        "/connectors",
     ]
     responses = [tenant.get("/api/v1" + path.format(**ids)) for path in reads]
     responses += [
