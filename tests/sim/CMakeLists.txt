@@ -57,6 +57,20 @@ target_compile_options(sim_mixed PRIVATE -Wno-missing-field-initializers)
 add_library(sim_placement OBJECT placement/history.cc placement/host.cc placement/plan.cc placement/resizer.cc placement/stage.cc)
 target_link_libraries(sim_placement PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)
 
+add_library(sim_postgres OBJECT
+  postgres/application.cc
+  postgres/deployment.cc
+  postgres/link.cc
+  postgres/operator.cc
+  postgres/oracle.cc
+  postgres/plan.cc
+  postgres/server.cc
+  postgres/source_session.cc
+  postgres/target.cc
+  postgres/walsender.cc
+  postgres/workload.cc)
+target_link_libraries(sim_postgres PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_postgres)
+
 add_library(sim_recovery OBJECT recovery/history.cc recovery/ledger.cc recovery/operator.cc recovery/script.cc recovery/site.cc)
 target_link_libraries(sim_recovery PRIVATE crash_support sim_checkers sim_scheduler queen_cli queen_kafka queen_placement)
 
@@ -108,7 +122,7 @@ add_executable(sim
   workloads/traffic.cc
   workloads/transactions.cc
   workloads/workload.cc)
-target_link_libraries(sim PRIVATE cell_oracle crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_recovery sim_scheduler queen_cli queen_kafka CLI11::CLI11)
+target_link_libraries(sim PRIVATE cell_oracle crash_support fast_allocator sim_checkers sim_cluster sim_kafka sim_lifecycle sim_mixed sim_placement sim_postgres sim_recovery sim_scheduler queen_cli queen_kafka queen_postgres CLI11::CLI11)
 if(QUEEN_COVERAGE)
   set_source_files_properties(runner.cc PROPERTIES COMPILE_DEFINITIONS QUEEN_COVERAGE)
 endif()
@@ -122,7 +136,8 @@ add_test(NAME sim_kafka COMMAND sim --only kafka --seeds 1..2000)
 add_test(NAME sim_lifecycle COMMAND sim --only lifecycle --seeds 1..2000)
 add_test(NAME sim_mixed COMMAND sim --only mixed --seeds 1..2000)
 add_test(NAME sim_mixed_cluster COMMAND sim --only mixed --cluster --seeds 1..500)
-set_tests_properties(sim sim_cluster sim_tails sim_placement sim_recovery sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster PROPERTIES LABELS sim RUN_SERIAL ON)
+add_test(NAME sim_postgres COMMAND sim --only postgres --seeds 1..2000)
+set_tests_properties(sim sim_cluster sim_tails sim_placement sim_recovery sim_kafka sim_lifecycle sim_mixed sim_mixed_cluster sim_postgres PROPERTIES LABELS sim RUN_SERIAL ON)
 # Seeds that once failed. They reproduce those histories as long as plan.cc draws the same random numbers.
 foreach(seed 101814 357811 371136 675520)
   add_test(NAME sim_seed_${seed} COMMAND sim --replay ${seed})

@@ -271,6 +271,7 @@ void History::make_workloads() {
   if (plan_.tenants || (plan_.lake.sink && !plan_.lake.sink->environment->maintenance))
     workloads_.push_back(make_sink_monitor(harness_));
   if (plan_.lake.sink) plan_.node.sink = round_trip_settings(trace_, *plan_.lake.sink, plan_.sink_mistake);
+  if (plan_.postgres) workloads_.push_back(make_postgres(harness_, *plan_.postgres));
   if (plan_.mixed)
     workloads_.push_back(make_mixed(harness_, *plan_.mixed, plan_.node));
   else if (plan_.lake.sink)

@@ -70,6 +70,7 @@ void print_verdict(const HistoryPlan& plan, const Verdict& verdict, std::size_t 
   if (plan.cluster) std::printf("%s", to_string(*plan.cluster).c_str());
   if (plan.recovery) std::printf("%s", to_string(*plan.recovery).c_str());
   if (plan.mixed) std::printf("%s", to_string(*plan.mixed).c_str());
+  if (plan.postgres) std::printf("%s", to_string(*plan.postgres).c_str());
   if (const std::string bounds = describe_bounds(plan.node); !bounds.empty())
     std::printf("  bounds: %s\n", bounds.c_str());
   std::string trace = verdict.trace;
@@ -112,6 +113,7 @@ void explain(const Failure& failure, const Arguments& arguments) {
               plan.recovery                   ? " --only recovery"
               : plan.placement                ? " --only placement"
               : plan.mixed                    ? (plan.cluster ? " --only mixed --cluster" : " --only mixed")
+              : plan.postgres                 ? " --only postgres"
               : plan.state.kafka              ? " --only kafka"
               : plan.lake.lifecycle           ? " --only lifecycle"
               : arguments.only == Only::tails ? " --only tails"
@@ -198,9 +200,12 @@ bool print_mixed_coverage(const RunReport& report, Only only) {
     covered = print_unplanned_commands(report.mixed_counts);
   for (std::size_t event = 0; event < kMixedEventNames.size(); ++event) {
     const std::uint64_t count = report.mixed_counts.of[event];
-    const bool wanted =
-        only == Only::mixed ||
-        (only == Only::mixed_cluster && static_cast<MixedEvent>(event) != MixedEvent::volume_restored);
+    const auto kind = static_cast<MixedEvent>(event);
+    const bool of_connectors = kind >= MixedEvent::transaction_resumed;
+    if (only == Only::postgres && !of_connectors) continue;
+    const bool wanted = of_connectors ? only == Only::postgres
+                                      : only == Only::mixed || (only == Only::mixed_cluster &&
+                                                                kind != MixedEvent::volume_restored);
     const bool missing = wanted && count == 0 && report.histories >= kCoverageHistoriesMin;
     std::printf("  %9lu %s%s\n", count, kMixedEventNames[event], missing ? ": NOT COVERED" : "");
     covered = covered && !missing;
@@ -283,6 +288,7 @@ int detect_mutations(const Arguments& arguments) {
     if (mutation.starts_with("kafka_")) options.only = Only::kafka;
     if (mutation.starts_with("lifecycle_")) options.only = Only::lifecycle;
     if (mutation.starts_with("mixed_")) options.only = Only::mixed;
+    if (mutation.starts_with("postgres_")) options.only = Only::postgres;
     if (arguments.only >= Only::cluster && options.only != arguments.only) continue;
     options.last = kMutationSeedMax;
     options.jobs = arguments.jobs;
@@ -324,13 +330,13 @@ int main(int argc, char** argv) {
   app.add_option("--twice", arguments.twice_every, "Rerun every Nth seed to check determinism; 0 disables")
       ->capture_default_str();
   const std::map<std::string, Only> kinds{
-      {"all", Only::all},          {"small", Only::small}, {"sink", Only::sink},
-      {"cluster", Only::cluster},  {"kafka", Only::kafka}, {"lifecycle", Only::lifecycle},
-      {"mixed", Only::mixed},      {"tails", Only::tails}, {"placement", Only::placement},
-      {"recovery", Only::recovery}};
+      {"all", Only::all},           {"small", Only::small},      {"sink", Only::sink},
+      {"cluster", Only::cluster},   {"kafka", Only::kafka},      {"lifecycle", Only::lifecycle},
+      {"mixed", Only::mixed},       {"tails", Only::tails},      {"placement", Only::placement},
+      {"recovery", Only::recovery}, {"postgres", Only::postgres}};
   app.add_option("--only", arguments.only,
                  "Run only histories of this kind: small (a node alone), sink, all; or kafka, lifecycle, "
-                 "mixed, cluster, tails, placement, recovery")
+                 "mixed, cluster, tails, placement, recovery, postgres")
       ->transform(CLI::CheckedTransformer(kinds));
   app.add_flag("--cluster", arguments.cluster,
                "Run histories of three and five nodes: mixed ones with --only mixed, else as --only cluster");

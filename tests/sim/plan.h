@@ -10,6 +10,7 @@
 #include "sim/cluster/plan.h"
 #include "sim/mixed/plan.h"
 #include "sim/placement/plan.h"
+#include "sim/postgres/plan.h"
 #include "sim/recovery/script.h"
 #include "sim/runtime/bucket.h"
 #include "sim/runtime/damage.h"
@@ -55,6 +56,7 @@ struct HistoryPlan {
   LakePlan lake;
   StatePlans state;
   std::optional<TenantsPlan> tenants;
+  std::optional<PostgresPlan> postgres;
   std::optional<MixedPlan> mixed;          // if set, it owns the queues, and checks the lake too
   std::int64_t active_us = 5 * kSecondUs;  // duration of traffic and faults
   bool encrypted = false;
@@ -84,6 +86,8 @@ HistoryPlan make_kafka_plan(std::uint64_t seed);
 // Of a cluster if the seed is a multiple of 32.
 HistoryPlan make_lifecycle_plan(std::uint64_t seed);
 HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes);
+// Only connectors. Of a cluster if the seed is a multiple of 4.
+HistoryPlan make_postgres_plan(std::uint64_t seed);
 HistoryPlan make_cluster_plan(std::uint64_t seed);
 // A cluster whose nodes all crash and have damage after their checkpoints.
 HistoryPlan make_tails_plan(std::uint64_t seed);
@@ -96,6 +100,9 @@ HistoryPlan make_recovery_plan(std::uint64_t seed);
 void draw_damaged_tails(std::uint64_t seed, HistoryPlan& plan);
 // Likewise, a recovery from the newest copy. It gives up no acknowledged write, so all checks still apply.
 void draw_lossless_recovery(std::uint64_t seed, HistoryPlan& plan);
+
+// Adds connectors to a plan that has its seed and `active_us`.
+void draw_postgres(HistoryPlan& plan);
 
 // Parts of both kinds of plan.
 broker::Settings broker_settings(Rng& rng);

@@ -191,6 +191,7 @@ HistoryPlan plan_of(std::uint64_t seed, Only only) {
   if (only == Only::lifecycle) return make_lifecycle_plan(seed);
   if (only == Only::mixed) return make_mixed_plan(seed, Nodes::one);
   if (only == Only::mixed_cluster) return make_mixed_plan(seed, Nodes::cluster);
+  if (only == Only::postgres) return make_postgres_plan(seed);
   if (only == Only::tails) return make_tails_plan(seed);
   if (only == Only::placement) return make_placement_plan(seed);
   if (only == Only::recovery) return make_recovery_plan(seed);

@@ -26,6 +26,7 @@ enum class Only : std::uint8_t {
   lifecycle,  // likewise, with lake maintenance
   mixed,      // likewise, with all features on the same queues
   mixed_cluster,
+  postgres,  // likewise, with only the PostgreSQL connectors
 };
 HistoryPlan plan_of(std::uint64_t seed, Only only);
 

@@ -27,6 +27,10 @@ constexpr Reduction kReductions[] = {
      }},
     {"no-sink", [](const HistoryPlan& p) { return p.lake.sink.has_value(); },
      [](HistoryPlan& p) { p.lake.sink.reset(); }},
+    {"no-postgres", [](const HistoryPlan& p) { return p.postgres && p.mixed; },
+     [](HistoryPlan& p) { p.postgres.reset(); }},
+    {"no-postgres-sinks", [](const HistoryPlan& p) { return p.postgres && !p.postgres->sinks.empty(); },
+     [](HistoryPlan& p) { p.postgres->sinks.clear(); }},
     {"fewer-orders",
      [](const HistoryPlan& p) { return p.lake.lifecycle && !p.lake.lifecycle->orders.empty(); },
      [](HistoryPlan& p) { p.lake.lifecycle->orders.pop_back(); }},
@@ -158,6 +162,8 @@ bool apply_reduction(HistoryPlan& plan, const std::string& name) {
   if (const auto step = number_after(name, "step=")) return plan.mixed && plan.mixed->erase_step(*step);
   if (const auto restore = number_after(name, "restore="))
     return plan.mixed && erase_at(plan.mixed->restores, *restore);
+  if (const auto incident = number_after(name, "incident="))
+    return plan.postgres && erase_at(plan.postgres->incidents, *incident);
   if (name.starts_with(kBoundPrefix)) return restore_bounds(plan.node, name.substr(kBoundPrefix.size()));
   if (const auto salt = number_after(name, "salt=")) {
     plan.salt = *salt;
@@ -205,6 +211,8 @@ std::vector<std::string> applicable_reductions(const HistoryPlan& plan) {
       names.push_back("restore=" + std::to_string(i));
     for (std::size_t i = plan.mixed->steps(); i-- > 0;) names.push_back("step=" + std::to_string(i));
   }
+  for (std::size_t i = 0; plan.postgres && i < plan.postgres->incidents.size(); ++i)
+    names.push_back("incident=" + std::to_string(i));
   for (const Reduction& reduction : kReductions)
     if (reduction.applicable(plan)) names.emplace_back(reduction.name);
   add_bound_reductions(plan.node, names);

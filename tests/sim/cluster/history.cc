@@ -94,6 +94,7 @@ void ClusterHistory::make_workloads() {
   if (plan_.cluster->fetches) workloads_.push_back(make_fetches(harness_));
   if (plan_.cluster->counters) workloads_.push_back(make_counters(harness_, *plan_.cluster->counters));
   make_state_workloads(harness_, plan_.state, workloads_);
+  if (plan_.postgres) workloads_.push_back(make_postgres(harness_, *plan_.postgres));
   if (plan_.mixed)
     workloads_.push_back(make_mixed(harness_, *plan_.mixed, plan_.node));
   else if (plan_.lake.sink)

@@ -155,6 +155,7 @@ void Auditor::read_dead_letters(SimNode& node) {
   const auto page = admin.dead_letters().page(std::string(kDefaultTenant), {}, {.limit = 100'000});
   for (const query::DeadLetter& letter : page.dead_letters) {
     if (!letter.partition) continue;  // its partition has been deleted, and it is about to be
+    if (!model_.state().queues.contains(letter.queue)) continue;  // a connector's
     if (!letter.key_error)
       model_.read({letter.queue, *letter.partition}, letter.row.offset, letter.row.payload, INT64_MAX);
     else if (!plan_.disks_rot || admin.health().damaged.empty())

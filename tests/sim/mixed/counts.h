@@ -107,6 +107,16 @@ enum class MixedEvent : std::uint8_t {
   continuation_refused,
   passed_over,
   rule_changed,
+  // The connectors of tests/sim/postgres.
+  transaction_resumed,
+  unchanged_value_read,
+  reader_displaced,
+  gap_reported,
+  database_restored,
+  broker_restored,
+  sink_commit_unanswered,
+  sink_redriven,
+  sink_rejected,
 };
 // In the order of MixedEvent.
 inline constexpr std::array kMixedEventNames = {"messages stored",
@@ -206,8 +216,17 @@ inline constexpr std::array kMixedEventNames = {"messages stored",
                                                 "volumes that returned after a backup had stood in",
                                                 "continuations refused, because the lake lacked records",
                                                 "snapshots without a record that a continuation had passed",
-                                                "changes of access rules"};
-static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::rule_changed) + 1);
+                                                "changes of access rules",
+                                                "streams that a source resumed within a transaction",
+                                                "unchanged values read after a change of key",
+                                                "readers of a slot that another owner displaced",
+                                                "gaps that a source reported",
+                                                "restores of a source's database",
+                                                "restores of a broker with connectors",
+                                                "commits of a PostgreSQL sink without a response",
+                                                "redrives of its dead letters",
+                                                "transactions of it that the database rejected"};
+static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::sink_rejected) + 1);
 
 struct MixedCounts {
   using Commands = decltype(machine::Command::body)::Variant;

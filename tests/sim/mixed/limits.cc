@@ -210,8 +210,9 @@ bool LimitChecker::check_claim(const store::View& rows, const machine::CursorSet
 
 bool LimitChecker::is_delayed(const PartitionName& where, const store::QueueRow& options,
                               std::int64_t offset) const {
+  if (options.delayed_processing == 0) return false;
   const auto message = model_.messages(where).find(offset);
-  return options.delayed_processing > 0 && message != model_.messages(where).end() &&
+  return message != model_.messages(where).end() &&
          message->second.ts_us + options.delayed_processing * kSecondUs > now_us_;
 }
 

@@ -398,6 +398,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
         return fault.kind >= ClusterFault::Kind::rot && fault.kind <= ClusterFault::Kind::damaged_tails;
       });
   plan.mixed = std::move(mixed);
+  if (seed % 11 == 7) draw_postgres(plan);
   return plan;
 }
 

@@ -1,13 +1,12 @@
 // Runs the scripts of a mixed history, and then requires that the broker recovers by itself: its background
 // work ends, its groups drain, and it takes new messages and mirrors them. If the history made a backup,
 // nodes then start from older data directories, one after the other, and each is treated in the same way.
-#include <sodium.h>
-
 #include <list>
 
 #include "broker/backup/restore.h"
 #include "sim/mixed/actors.h"
 #include "sim/mixed/auditor.h"
+#include "sim/runtime/nonces.h"
 
 namespace queen::sim {
 namespace {
@@ -15,20 +14,6 @@ namespace {
 constexpr std::int64_t kAuditEveryUs = 500 * kMsUs, kDrainPollUs = 100 * kMsUs;
 constexpr std::int64_t kRestoredUsMax = 600 * kSecondUs;
 constexpr const char* kTimerWork = "a timer";
-
-// The broker takes its nonces from libsodium, and they affect the size of compressed records.
-void seed_nonces(std::uint64_t seed) {
-  static std::optional<SeededRandom> random;
-  static randombytes_implementation source{};
-  random.emplace(seed);
-  source.implementation_name = [] { return "seeded"; };
-  source.random = [] { return static_cast<std::uint32_t>(random->next()); };
-  source.buf = [](void* to, std::size_t size) {
-    std::generate_n(static_cast<unsigned char*>(to), size,
-                    [] { return static_cast<unsigned char>(random->next()); });
-  };
-  randombytes_set_implementation(&source);
-}
 
 // The clients of one node or cluster, from its first request until it is drained.
 class MixedRun {

@@ -35,6 +35,7 @@ void SimNode::copy_store_from(const LmdbDirectory& other) {
 
 Status SimNode::boot(const NodePlan& plan) {
   INVARIANT(!up(), "the node is already running");
+  if (next_volume_) env_.disk = *std::exchange(next_volume_, nullptr)->copy();
   ++boots_;
   request_us_ = plan.request_us;
   cipher_ = plan.cipher;
@@ -84,6 +85,7 @@ Status SimNode::boot(const NodePlan& plan) {
         });
     broker_->queries().history()->attach(*lake_reader_);
   }
+  if (make_resident) resident_ = make_resident();
   // Otherwise the entries that this boot has replayed would go unobserved until the next write.
   if (after_apply) after_apply();
   return {};
@@ -163,6 +165,10 @@ void SimNode::begin_stop() {
   env_.trace.note("sim", "graceful stop");
   draining_ = sinks_.size();
   for (auto& sink : sinks_) sink.manager->drain([this] { --draining_; });
+  if (resident_) {
+    ++draining_;
+    resident_->drain([this] { --draining_; });
+  }
   if (broker_->cluster() == nullptr) return broker_->drain();
   ++draining_;
   broker_->cluster()->replication().resign([this] {
@@ -188,6 +194,12 @@ void SimNode::kill(PowerLoss loss) {
   if (loss == PowerLoss::arbitrary) env_.disk.crash_any(env_.scheduler.rng().random());
 }
 
+void SimNode::replace_volume(const disk::RamDisk& contents) {
+  env_.trace.note("sim", "the volume is replaced");
+  next_volume_ = contents.copy();
+  env_.disk.power_off_after(0);
+}
+
 // A broker can only be stopped, which takes time. The other nodes of a cluster must see it die at once.
 void SimNode::end_process() {
   if (broker_->cluster() == nullptr) return tear_down();
@@ -209,6 +221,7 @@ void SimNode::stop_threads() {
     sink.lane->stop();
     sink.builder->stop();
   }
+  if (resident_) resident_->halt();
   broker_->stop();
   if (lake_lane_) lake_lane_->stop();
   calls_->stop();
@@ -218,6 +231,7 @@ void SimNode::tear_down() {
   stop_threads();
   kafka_.reset();
   sinks_.clear();
+  resident_.reset();
   lake_reader_.reset();
   broker_.reset();
   lake_lane_.reset();

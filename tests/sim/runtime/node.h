@@ -75,6 +75,8 @@ class SimNode {
   void halt();
   // Crashes the node. It can then be booted again.
   void kill(PowerLoss loss);
+  // Cuts the power, and has the next boot start from these files. It may be called from a task.
+  void replace_volume(const disk::RamDisk& contents);
 
   bool up() const { return broker_ != nullptr; }
   // Returns true if the disk has lost power. Nothing that the node does from then on is observable.
@@ -113,11 +115,20 @@ class SimNode {
   std::uint64_t boots() const { return boots_; }
   SimClock& clock() { return env_.clock; }
   const Environment& env() const { return env_; }
+  LogSink& log() { return log_; }
   // Returns null if the node does not use LMDB.
   const LmdbDirectory* home() const { return home_.get(); }
   // Copies the LMDB file of `other`. Must precede the first boot.
   void copy_store_from(const LmdbDirectory& other);
 
+  // A further part of the node's process, with threads of its own.
+  struct Resident {
+    virtual ~Resident() = default;
+    virtual void drain(UniqueFunction<void()> done) = 0;  // at a graceful stop
+    virtual void halt() = 0;                              // stops its threads, before those of the broker
+  };
+  // Is called at the end of each boot. May be empty.
+  std::function<std::unique_ptr<Resident>()> make_resident;
   // Runs after each task of the apply thread. May be empty.
   std::function<void()> after_apply;
   // Runs before an entry is applied, unless a boot replays it. May be empty.
@@ -168,6 +179,8 @@ class SimNode {
   std::unique_ptr<Executor> lake_lane_;
   std::unique_ptr<query::LakeReader> lake_reader_;
   std::vector<Sink> sinks_;
+  std::unique_ptr<Resident> resident_;
+  std::unique_ptr<disk::RamDisk> next_volume_;  // see replace_volume()
 };
 
 }  // namespace queen::sim

@@ -1,0 +1,34 @@
+// Compares the queues of a history with the source's WAL, and the sinks' writes with the queues.
+#pragma once
+
+#include "sim/postgres/server.h"
+#include "sim/postgres/target.h"
+
+namespace queen::sim::pg {
+
+// The messages of a queue, by partition.
+using QueueLog = std::map<std::string, std::vector<LogRecord>>;
+// Returns nullopt if the node has yet to repair its log.
+std::optional<QueueLog> read_queue(Harness& harness, SimNode& node, const std::string& queue);
+
+// The source when it had caught up for the last time.
+struct Ending {
+  std::uint32_t epoch = 0;
+  std::set<TableId> tables;
+};
+
+// The events of each epoch must be a stretch of one WAL, so that an epoch has no gap in it. Those of the last
+// must reach the end of the server's WAL, and add up to its tables.
+void check_changes(Harness& harness, const Server& server, const Ending& ending, const QueueLog& log);
+void check_outbox(Harness& harness, const Server& server, const Ending& ending, const QueueLog& log);
+
+// Returns the first message that the sink has not written; empty if there is none.
+std::string unwritten(const std::vector<Written>& written, const QueueLog& log);
+struct SinkDuties {
+  bool keeps_order = true;      // a redriven message comes late
+  bool log_is_complete = true;  // a restored broker has lost messages that were written
+};
+void check_sink(Harness& harness, const std::vector<Written>& written, const QueueLog& log,
+                SinkDuties duties);
+
+}  // namespace queen::sim::pg

@@ -1,0 +1,148 @@
+#include "sim/plan.h"
+
+namespace queen::sim {
+namespace {
+
+using Incident = PostgresPlan::Incident;
+
+pg::LinkFaults draw_links(Rng& rng, std::int64_t slow_us_max) {
+  return {.delay_us_max = rng.pick({kMsUs, 4 * kMsUs, 12 * kMsUs}),
+          .slow_permille = rng.pick<std::uint64_t>({0, 10, 30}),
+          .slow_us_max = slow_us_max,
+          .lost_permille = rng.pick<std::uint64_t>({0, 0, 3, 10})};
+}
+
+// Bundles and chunks are small, so that a few rows are split as millions are in production.
+void draw_source(Rng& rng, PostgresPlan& plan) {
+  using enum postgres::PartitionBy::Kind;
+  plan.layout.kind = rng.pick({key, key, hash, hash, single});
+  if (plan.layout.kind == hash) plan.layout.partitions = rng.pick({2, 3});
+  plan.has_outbox = rng.chance(60);
+  plan.deduplicates = plan.has_outbox && rng.chance(30);
+
+  plan.source.snapshot_chunk_rows = rng.pick<std::uint32_t>({1, 2, 4, 100});
+  plan.source.max_bundle_messages = rng.pick<std::uint32_t>({1, 3, 8, 1000});
+  plan.source.linger_ms = rng.pick({0, 20, 100});
+  plan.source.heartbeat_seconds = 1;
+}
+
+// A slow statement outlasts a lease.
+void draw_sinks(Rng& rng, PostgresPlan& plan) {
+  using enum postgres::SinkMode;
+  const auto add = [&](postgres::SinkMode mode) {
+    postgres::SinkSettings& sink = plan.sinks.emplace_back();
+    sink.mode = mode;
+    sink.batch = rng.pick<std::uint32_t>({2, 5, 500});
+    sink.workers = rng.pick<std::uint32_t>({1, 1, 2});
+    sink.lease_seconds = rng.pick({1, 2});
+    sink.max_attempts = rng.pick<std::uint32_t>({1, 2});
+  };
+  if (rng.chance(35)) add(cdc);
+  if (plan.has_outbox && rng.chance(60)) add(rng.pick({append, sql}));
+
+  plan.has_poison = !plan.sinks.empty() && rng.chance(40);
+  plan.target_links = draw_links(rng, 1500 * kMsUs);
+}
+
+void draw_incidents(Rng& rng, PostgresPlan& plan, std::int64_t active_us) {
+  using enum Incident::Kind;
+  const auto add = [&](Incident::Kind kind) {
+    const std::int64_t us = rng.between(kMsUs, rng.pick({100 * kMsUs, 500 * kMsUs, kSecondUs}));
+    plan.incidents.push_back({.kind = kind, .at_us = rng.between(0, active_us - us), .us = us});
+  };
+
+  for (auto left = rng.between(0, 4); left > 0; --left)
+    add(rng.pick({crash_source, crash_source, stall_stream, stall_connectors, fill_queues, disable, resync,
+                  recreate}));
+  for (auto left = plan.sinks.empty() ? 0 : rng.between(0, 2); left > 0; --left)
+    add(rng.pick({crash_target, seek_back}));
+  if (rng.chance(35)) add(add_table);
+
+  // Most histories have none of these, because they excuse the report of a gap.
+  if (rng.chance(35))
+    add(rng.pick({drop_slot, advance_slot, invalidate_slot, restore_source, restore_source, restore_source}));
+}
+
+// A standby is away for longer than a source waits after an error, so a commit that one session has streamed
+// is still invisible to the copy of the next.
+void add_absent_standby(PostgresPlan& plan) {
+  plan.rows = 6;
+  plan.invisible_pct = 30;
+  plan.invisible_us_max = 1500 * kMsUs;
+  plan.source.linger_ms = 0;
+  plan.source.snapshot_chunk_rows = 1;
+  plan.source_links = {.delay_us_max = 12 * kMsUs, .lost_permille = 20};
+}
+
+// The faults of lake maintenance are mostly those of its sinks. A source's rules need changes of the owner.
+void add_owner_faults(Rng& rng, HistoryPlan& plan) {
+  std::erase_if(plan.faults, [](const Fault& fault) {
+    return fault.kind == Fault::Kind::sink_freeze || fault.kind == Fault::Kind::bucket;
+  });
+  if (!plan.cluster) return;
+
+  using enum ClusterFault::Kind;
+  for (auto left = rng.between(1, 3); left > 0; --left)
+    plan.cluster->faults.push_back({.kind = rng.pick({pause, pause, isolate, mute, crash}),
+                                    .target = ClusterFault::Target::leader,
+                                    .at_us = rng.between(300 * kMsUs, plan.active_us),
+                                    .us = rng.between(200 * kMsUs, 900 * kMsUs)});
+}
+
+}  // namespace
+
+std::string_view name_of(PostgresPlan::Incident::Kind kind) {
+  constexpr std::array kNames{"crash_source",    "crash_target",   "stall_stream",  "stall_connectors",
+                              "fill_queues",     "seek_back",      "disable",       "add_table",
+                              "resync",          "recreate",       "drop_slot",     "advance_slot",
+                              "invalidate_slot", "restore_source", "restore_broker"};
+  static_assert(kNames.size() == static_cast<std::size_t>(Incident::Kind::restore_broker) + 1);
+  return kNames.at(static_cast<std::size_t>(kind));
+}
+
+std::string to_string(const PostgresPlan& plan) {
+  constexpr std::array kLayouts{"key", "columns", "single", "hash"};
+  std::string out = fmt::format("  a source by {}{}, with chunks of {} and bundles of {}; {} sinks{}\n",
+                                kLayouts.at(static_cast<std::size_t>(plan.layout.kind)),
+                                plan.has_outbox ? " and an outbox" : "", plan.source.snapshot_chunk_rows,
+                                plan.source.max_bundle_messages, plan.sinks.size(),
+                                plan.has_poison ? " that meet poison" : "");
+  for (const Incident& incident : plan.incidents)
+    out +=
+        fmt::format("  incident: {} at {} us ({} us)\n", name_of(incident.kind), incident.at_us, incident.us);
+  return out;
+}
+
+void draw_postgres(HistoryPlan& plan) {
+  Rng rng(plan.seed, "postgres");
+  PostgresPlan& postgres = plan.postgres.emplace();
+  postgres.rows = rng.pick({0, 6, 12, 20});
+  postgres.writers = rng.pick({1, 2, 3});
+  postgres.pause_us_max = rng.pick({60 * kMsUs, 150 * kMsUs, 600 * kMsUs}) * postgres.writers;
+  postgres.invisible_pct = rng.pick<std::uint64_t>({0, 20, 60});
+  postgres.source_links = draw_links(rng, 300 * kMsUs);
+
+  draw_source(rng, postgres);
+  draw_sinks(rng, postgres);
+  draw_incidents(rng, postgres, std::min(plan.active_us, 3 * kSecondUs));
+}
+
+HistoryPlan make_postgres_plan(std::uint64_t seed) {
+  Rng rng(seed, "postgres nodes");
+  const Nodes nodes = seed % 4 == 0 ? Nodes::cluster : Nodes::one;
+  HistoryPlan plan = maintained_lake_plan(rng, nodes, rng.between(2 * kSecondUs, 3 * kSecondUs));
+  plan.seed = seed;
+  plan.encrypted = rng.chance(30);
+  plan.lake.sink.reset();
+  add_owner_faults(rng, plan);
+  draw_postgres(plan);
+  if (seed % 8 == 7) add_absent_standby(*plan.postgres);
+
+  if (nodes == Nodes::one && rng.chance(20))
+    plan.postgres->incidents.push_back({.kind = Incident::Kind::restore_broker,
+                                        .at_us = rng.between(0, kSecondUs),
+                                        .us = rng.between(100 * kMsUs, 800 * kMsUs)});
+  return plan;
+}
+
+}  // namespace queen::sim

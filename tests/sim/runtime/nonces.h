@@ -1,0 +1,27 @@
+// Makes libsodium deterministic.
+#pragma once
+
+#include <sodium.h>
+
+#include <algorithm>
+#include <optional>
+
+#include "base/ids.h"
+
+namespace queen::sim {
+
+// The broker takes its nonces from libsodium, and they affect the size of compressed records.
+inline void seed_nonces(std::uint64_t seed) {
+  static std::optional<SeededRandom> random;
+  static randombytes_implementation source{};
+  random.emplace(seed);
+  source.implementation_name = [] { return "seeded"; };
+  source.random = [] { return static_cast<std::uint32_t>(random->next()); };
+  source.buf = [](void* to, std::size_t size) {
+    std::generate_n(static_cast<unsigned char*>(to), size,
+                    [] { return static_cast<unsigned char>(random->next()); });
+  };
+  randombytes_set_implementation(&source);
+}
+
+}  // namespace queen::sim
