@@ -271,7 +271,10 @@ class Start {
       const SourceTable& table = settings_.tables[i];
       if (const FollowedTable* followed = find_followed(*pointer_, table)) {
         if (auto done = check_same_table(*followed, tables_[i]); !done) co_return done;
-        followed_.emplace_back(*followed).queue = table.queue;
+        FollowedTable& kept = followed_.emplace_back(*followed);
+        kept.queue = table.queue;
+        // The database may have been restored before the copy began, which no later transaction would show.
+        kept.since = std::min(kept.since, server_.flushed);
         continue;
       }
 
