@@ -86,6 +86,7 @@ if(BUILD_TESTING)
     tests/checkpointer_test.cc
     tests/cold_log_test.cc
     tests/command_queue_test.cc
+    tests/command_router_test.cc
     tests/consumers_test.cc
     tests/dead_letters_test.cc
     tests/disk_limit_test.cc

@@ -57,19 +57,19 @@ void CommandRouter::submit(Pending pending) {
   call->arrival = sequence;
   calls_.emplace_hint(calls_.end(), sequence, std::move(call));
   schedule_tick();
-  const Leading leading{leading_.load()};
   lock.unlock();
-  attempt(sequence, leading);
+  attempt(sequence);
 }
 
 // Sends a waiting command to the leader, if there is one. Every attempt gets a new sequence number, so that a
 // late response to an earlier attempt is ignored.
-void CommandRouter::attempt(Sequence previous, Leading leading) {
+void CommandRouter::attempt(Sequence previous, Resuming resuming) {
   const auto leader = sequencer_.cluster()->leader();
   const bool here = leader.id == context_.settings.raft->self;
-  if (leader.id.value == 0 || (here && leading == Leading::no)) return;
+  if (leader.id.value == 0) return;
 
   MutexLock lock(mutex_);
+  if (here && !leading_ && resuming == Resuming::no) return;
   const auto found = calls_.find(previous);
   if (found == calls_.end() || found->second->state != Call::State::waiting) return;
   const CallPtr call = found->second;
@@ -86,9 +86,10 @@ void CommandRouter::attempt(Sequence previous, Leading leading) {
   call->state = here ? Call::State::local : Call::State::sending;
 
   if (here) {
-    Admission::Permit permit = std::move(call->permit);
+    auto error = submit_here(sequence, *call);
     lock.unlock();
-    return submit_here(sequence, *call, std::move(permit));
+    if (error) finish(sequence, *std::move(error));
+    return;
   }
 
   const std::int64_t timeout_us = std::max<std::int64_t>(call->deadline_us - context_.clock.mono_us(), 0);
@@ -106,7 +107,13 @@ bool CommandRouter::superseded(const Call& call) const {
   return call.state == Call::State::forwarded && call.leader.term < applied_.term;
 }
 
-void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit permit) {
+// Passes a command to this node's sequencer, or lets it wait again if that does not lead. Returns any other
+// error with which the sequencer rejects it at once.
+//
+// The lock is held from the test of `leading_` until the command is queued or waits. Otherwise a thread could
+// stall in between through a whole membership change. Its command would then overtake an earlier one that the
+// change has turned back, or be turned back itself after on_leadership() has let later ones through.
+std::optional<RequestError> CommandRouter::submit_here(Sequence sequence, Call& call) {
   // The sequencer takes the command, and later moves it back into `*kept` so that it can be retried. `call`
   // may have timed out and been destroyed by then, so the callback shares ownership of `*kept`.
   auto done = [this, sequence, kept = call.command](RequestResult<machine::Outcome> result) {
@@ -114,10 +121,19 @@ void CommandRouter::submit_here(Sequence sequence, Call& call, Admission::Permit
       return on_failed_attempt(sequence, result.error());
     finish(sequence, std::move(result));
   };
-  sequencer_.submit({.command = std::move(*call.command),
-                     .done = std::move(done),
-                     .keep = call.command.get(),
-                     .permit = std::move(permit)});
+  Pending pending{.command = std::move(*call.command),
+                  .done = std::move(done),
+                  .keep = call.command.get(),
+                  .permit = std::move(call.permit)};
+  auto error = sequencer_.try_submit(pending);
+  if (!error) return std::nullopt;
+
+  // The permit goes back too, because releasing it here could submit another command.
+  *call.command = std::move(pending.command);
+  call.permit = std::move(pending.permit);
+  if (error->code != ErrorCode::not_leader) return error;
+  call.state = Call::State::waiting;
+  return std::nullopt;
 }
 
 void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId leader) {
@@ -221,7 +237,9 @@ void CommandRouter::finish(Sequence sequence, RequestResult<machine::Outcome> re
 // there. Otherwise a batch could overtake an earlier one of its connection.
 void CommandRouter::on_leadership(bool leading) {
   if (!leading) {
+    MutexLock lock(mutex_);
     leading_ = false;
+    lock.unlock();
     return retry_waiting();
   }
 
@@ -234,7 +252,7 @@ void CommandRouter::on_leadership(bool leading) {
     }
 
     lock.unlock();
-    for (const auto& [arrival, sequence] : waiting) attempt(sequence, Leading::yes);
+    for (const auto& [arrival, sequence] : waiting) attempt(sequence, Resuming::yes);
     last_arrival = waiting.back().first;
   }
 }
@@ -261,7 +279,7 @@ void CommandRouter::retry_waiting() {
   MutexLock lock(mutex_);
   const auto waiting = waiting_after(0);
   lock.unlock();
-  for (const auto& [arrival, sequence] : waiting) attempt(sequence, Leading{leading_.load()});
+  for (const auto& [arrival, sequence] : waiting) attempt(sequence);
 }
 
 std::optional<std::int64_t> CommandRouter::leader_clock_offset_us() const {

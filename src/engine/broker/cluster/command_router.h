@@ -90,11 +90,11 @@ class CommandRouter {
   using CallPtr = std::shared_ptr<Call>;
   using Sequence = std::uint64_t;
 
-  // Whether an attempt may go to this node's sequencer.
-  enum class Leading : bool { no, yes };
+  // Whether the attempt is one of those that on_leadership() makes before it sets `leading_`.
+  enum class Resuming : bool { no, yes };
 
-  void attempt(Sequence previous, Leading leading);
-  void submit_here(Sequence sequence, Call& call, Admission::Permit permit);
+  void attempt(Sequence previous, Resuming resuming = Resuming::no);
+  std::optional<RequestError> submit_here(Sequence sequence, Call& call) REQUIRES(mutex_);
   void forward(const ForwardedCommand& header, Call& call, NodeId leader);
   void on_failed_attempt(Sequence sequence, const RequestError& error);
   void finish(Sequence sequence, RequestResult<machine::Outcome> result);
@@ -112,6 +112,7 @@ class CommandRouter {
   Sequencer& sequencer_;
   const std::uint64_t session_;
   std::atomic<std::int64_t> leader_clock_offset_us_{0};
+  // Whether commands may go to this node's sequencer. It changes only under `mutex_`.
   std::atomic<bool> leading_{false};
 
   mutable Mutex mutex_;

@@ -110,22 +110,20 @@ void Sequencer::on_epoch(std::optional<replica::Epoch> epoch) {
 }
 
 void Sequencer::submit(Pending&& pending) {
-  std::optional<RequestError> error;
-  {
-    MutexLock lock(mutex_);
-    error = check_accepting(pending.command);
-    if (!error) {
-      const bool over_depth = queue_.size() >= settings_.command_queue_depth;
-      if (over_depth && pending.command.deadline_mono_us == 0)
-        pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
-      queue_.push(std::move(pending));
-      wake_planner();
-      if (over_depth) schedule_deadline_sweep();
-      return;
-    }
-  }
+  if (auto error = try_submit(pending)) reject(std::move(pending), *std::move(error));
+}
 
-  reject(std::move(pending), std::move(*error));
+std::optional<RequestError> Sequencer::try_submit(Pending& pending) {
+  const MutexLock lock(mutex_);
+  if (auto error = check_accepting(pending.command)) return error;
+
+  const bool over_depth = queue_.size() >= settings_.command_queue_depth;
+  if (over_depth && pending.command.deadline_mono_us == 0)
+    pending.command.deadline_mono_us = threads_.apply->clock().mono_us() + kLongestDeadlineUs;
+  queue_.push(std::move(pending));
+  wake_planner();
+  if (over_depth) schedule_deadline_sweep();
+  return std::nullopt;
 }
 
 std::optional<RequestError> Sequencer::check_accepting(const machine::Command& command) const {

@@ -77,6 +77,9 @@ class Sequencer {
   // Queues a command for planning. Thread-safe. `done` runs exactly once: on a pipeline thread or, if the
   // command is rejected at once, on the caller's.
   void submit(Pending&& pending);
+  // Like submit(), but returns the error of a command that is rejected at once, and then leaves `pending` as
+  // it is. It runs no callback, so the caller may hold a lock.
+  std::optional<RequestError> try_submit(Pending& pending);
   // Rejects new commands and blocks until the accepted ones have completed. In a cluster, completion depends
   // on other nodes, so the accepted commands are abandoned instead. Idempotent.
   void stop();
