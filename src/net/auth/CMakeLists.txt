@@ -15,7 +15,7 @@ queen_add_module(auth
   token_verifier.cc)
 target_link_libraries(queen_auth
   PUBLIC queen_base queen_config queen_http queen_wire
-  PRIVATE queen_http_client Boost::json Boost::url Crc32c::crc32c OpenSSL::Crypto PkgConfig::sodium jwt-cpp::jwt-cpp)
+  PRIVATE queen_crypto queen_http_client Boost::json Boost::url Crc32c::crc32c OpenSSL::Crypto PkgConfig::sodium jwt-cpp::jwt-cpp)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(auth

@@ -14,7 +14,7 @@ queen_add_module(peer
 # `beast` holds the one compiled copy of Asio (src/net/http/CMakeLists.txt).
 target_link_libraries(queen_peer
   PUBLIC queen_base
-  PRIVATE queen_wire queen_config beast OpenSSL::SSL)
+  PRIVATE queen_wire queen_config queen_crypto beast OpenSSL::SSL)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(peer

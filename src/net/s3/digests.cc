@@ -1,7 +1,6 @@
 #include "s3/digests.h"
 
 #include <openssl/evp.h>
-#include <openssl/hmac.h>
 
 #include "base/async/give_way.h"
 #include "base/invariant.h"
@@ -33,15 +32,6 @@ Bytes digest(const EVP_MD* kind, BytesView bytes) {
 
 std::string sha256_hex(BytesView bytes) {
   return hex_lower(digest(EVP_sha256(), bytes));
-}
-
-std::string hmac_sha256_hex(BytesView key, BytesView bytes) {
-  Bytes out(32, '\0');
-  const auto* done = HMAC(EVP_sha256(), key.empty() ? "" : key.data(), static_cast<int>(key.size()),
-                          reinterpret_cast<const unsigned char*>(bytes.data()), bytes.size(),
-                          reinterpret_cast<unsigned char*>(out.data()), nullptr);
-  INVARIANT(done != nullptr, "OpenSSL could not compute an HMAC");
-  return hex_lower(out);
 }
 
 Bytes md5_raw(BytesView bytes) {

@@ -13,7 +13,6 @@ namespace queen::s3 {
 
 std::string sha256_hex(BytesView bytes);  // 64 lower-case hex digits
 Bytes md5_raw(BytesView bytes);           // 16 bytes
-std::string hmac_sha256_hex(BytesView key, BytesView bytes);
 
 // Computes sha256_hex() of bytes that arrive in pieces. Not thread-safe.
 class Sha256Stream {

@@ -94,11 +94,6 @@ class MessageCheck {
 
 }  // namespace
 
-void require_partition(Decision& decision, const Request& request, Action action,
-                       std::string_view partition_id, Names group) {
-  require_partition(decision, request, action, parse_pid(partition_id), partition_id, group);
-}
-
 void require_partition(Decision& decision, const Request& request, Action action, std::optional<Pid> pid,
                        std::string_view sent, Names group) {
   if (decision.refusal()) return;

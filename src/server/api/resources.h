@@ -6,11 +6,8 @@
 
 namespace queen::api {
 
-// Resolves a `partitionId`, as the client has sent it, in this node's store. Call it without the store's
-// lock.
-void require_partition(auth::Decision& decision, const Request& request, auth::Action action,
-                       std::string_view partition_id, auth::Names group = auth::Names::every());
-// The same if the caller has resolved what was `sent` to `pid`, or to none.
+// `pid` is the partition that the client has `sent` as `partitionId`, or none if there is no such partition.
+// Call it without the store's lock.
 void require_partition(auth::Decision& decision, const Request& request, auth::Action action,
                        std::optional<Pid> pid, std::string_view sent, auth::Names group);
 // For an ack in that partition. Without a group, it is for the group of its lease, as the planner finds it.

@@ -1,6 +1,7 @@
 queen_add_module(postgres
   model/context.cc
   model/document_json.cc
+  model/keys.cc
   model/lsn.cc
   model/origin.cc
   model/stored.cc
@@ -8,6 +9,7 @@ queen_add_module(postgres
   pq/event_loop.cc
   pq/input_guard.cc
   pq/network.cc
+  pq/queries.cc
   pq/quote.cc
   pq/server_error.cc
   pq/sink_catalog.cc

@@ -31,6 +31,25 @@ def test_a_node_is_replaced_under_load(cluster):
     check_replicas_equal(cluster)
 
 
+@pytest.mark.full
+def test_a_node_with_only_a_longer_peer_list_waits_to_be_added(cluster):
+    """As when `replicas` of the Helm chart is raised: the new pod has no setting for joining, and the other pods
+    restart with its peer list."""
+    ledger = Ledger()
+    ledger.push(cluster[1], 3)
+    founders = list(cluster)
+
+    added = cluster.new_node().spawn()
+    wait_problem(added, "joining")
+    cluster.add_learner(added)
+    assert cluster.promote(added)["voters"] == [1, 2, 3, 4]
+
+    for node in founders:
+        node.restart(QUEEN_RAFT_PEERS=added.settings["QUEEN_RAFT_PEERS"])
+    ledger.push(added, 3)
+    ledger.check(cluster)
+
+
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("role", [0, 1], ids=["asked-on-the-leader", "asked-on-a-follower"])
 def test_removing_the_leader_moves_leadership_first(cluster, role):

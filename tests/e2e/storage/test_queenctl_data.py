@@ -393,7 +393,6 @@ def test_a_flipped_bit_of_an_index_is_a_note(copy, position):
 
 # ---- directories over sealed files ----
 
-DIRECTORY_HEADER = struct.Struct("<8sQQIIQQQ")
 DIRECTORY_ROW = struct.Struct("<QQQqI")
 
 

@@ -59,10 +59,6 @@ bool leaves_valid_shorter_log(const Injury& injury, const disk::RamDisk& disk) {
 
 }  // namespace
 
-std::vector<PlacedRecord> readable_records(const disk::RamDisk& disk) {
-  return ReadableLogs(disk).records;
-}
-
 std::uint64_t checkpoint_of(const disk::RamDisk& disk) {
   const auto copy = disk.copy();
   copy->crash();

@@ -16,8 +16,7 @@ struct PlacedRecord {
   std::size_t position = 0, bytes = 0;
   qlog::Record record;  // without its body
 };
-// Returns the records that can be read from the start of each log file.
-std::vector<PlacedRecord> readable_records(const disk::RamDisk& disk);
+
 // Returns the index of the checkpoint that would survive a power loss.
 std::uint64_t checkpoint_of(const disk::RamDisk& disk);
 

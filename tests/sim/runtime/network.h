@@ -2,7 +2,6 @@
 #pragma once
 
 #include <functional>
-#include <map>
 #include <set>
 #include <utility>
 
@@ -24,13 +23,11 @@ class Network {
  public:
   Network(Scheduler& scheduler, Executor& lane) : lane_(lane), rng_(scheduler.rng().next(), "network") {}
 
-  // The default for links without set_link().
-  LinkFaults faults;
-  void set_link(std::uint32_t from, std::uint32_t to, LinkFaults link) { links_[{from, to}] = link; }
+  LinkFaults faults;  // of every link
+
   // Blocks both directions until heal().
   void disconnect(std::uint32_t one, std::uint32_t other) { disconnected_.insert(std::minmax(one, other)); }
   void heal() { disconnected_.clear(); }
-  void clear_links() { links_.clear(); }
 
   // A datagram: `arrive` runs never, once or twice.
   void send(std::uint32_t from, std::uint32_t to, std::function<void()> arrive);
@@ -38,14 +35,12 @@ class Network {
   void send_once(std::uint32_t from, std::uint32_t to, std::function<void()> arrive);
 
  private:
-  const LinkFaults& link(std::uint32_t from, std::uint32_t to) const;
-  std::int64_t delay(const LinkFaults& link);
+  std::int64_t delay();
   bool gets_through(std::uint32_t from, std::uint32_t to);
   void deliver(std::uint32_t from, std::uint32_t to, std::function<void()> arrive);
 
   Executor& lane_;
   Rng rng_;
-  std::map<std::pair<std::uint32_t, std::uint32_t>, LinkFaults> links_;
   std::set<std::pair<std::uint32_t, std::uint32_t>> disconnected_;
 };
 

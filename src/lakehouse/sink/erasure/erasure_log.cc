@@ -5,9 +5,10 @@
 #include <map>
 #include <utility>
 
+#include "base/text.h"
+#include "crypto/hmac.h"
 #include "machine/model/erasures.h"
 #include "query/state/erasure_reads.h"
-#include "s3/digests.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/format/erasure_record.h"
 #include "store/schema/tables.h"
@@ -57,8 +58,8 @@ class ErasureSync {
     // secret key.
     const std::uint64_t first = sink_.random.secret();
     const std::string seed = fmt::format("{} {}", first, sink_.random.secret());
-    const ErasureSyncDocument fresh{s3::hmac_sha256_hex(sink_.unit.secret_key, seed), sink_.unit.bucket,
-                                    folder_};
+    const ErasureSyncDocument fresh{hex_lower(crypto::hmac_sha256(sink_.unit.secret_key, seed)),
+                                    sink_.unit.bucket, folder_};
 
     machine::KvOp put = kv_put(key_, wire::to_json(fresh), std::nullopt);
     put.kind = machine::KvKind::put_if_absent;

@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
-#include "s3/digests.h"
+#include "crypto/hmac.h"
 #include "wire/json.h"
 
 namespace queen::sink {
@@ -32,7 +32,8 @@ bool is_erasure_of(std::string_view key, std::string_view queue) {
 }
 
 std::string erasure_signature(const ErasureRecord& record, std::string_view secret) {
-  return s3::hmac_sha256_hex(secret, encode(ErasureRecord{record.queue, record.partition, record.before}));
+  return hex_lower(
+      crypto::hmac_sha256(secret, encode(ErasureRecord{record.queue, record.partition, record.before})));
 }
 
 std::string encode(const ErasureRecord& record) {

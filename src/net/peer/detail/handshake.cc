@@ -1,14 +1,13 @@
 #include "peer/detail/handshake.h"
 
 #include <openssl/crypto.h>
-#include <openssl/hmac.h>
 #include <openssl/rand.h>
-#include <openssl/sha.h>
 
 #include <algorithm>
 
 #include "base/invariant.h"
 #include "config/address.h"
+#include "crypto/hmac.h"
 #include "wire/binary.h"
 
 namespace queen::peer::detail {
@@ -40,13 +39,7 @@ struct HelloFormat {
 };
 
 Bytes proof_of(BytesView label, const std::string& token, BytesView hello, BytesView challenge) {
-  const Bytes text = Bytes(label).append(hello).append(challenge);
-  Bytes proof(SHA256_DIGEST_LENGTH, '\0');
-  const unsigned char* done = HMAC(EVP_sha256(), token.data(), static_cast<int>(token.size()),
-                                   reinterpret_cast<const unsigned char*>(text.data()), text.size(),
-                                   reinterpret_cast<unsigned char*>(proof.data()), nullptr);
-  INVARIANT(done != nullptr, "OpenSSL cannot compute HMAC-SHA-256");
-  return proof;
+  return crypto::hmac_sha256(token, Bytes(label).append(hello).append(challenge));
 }
 
 bool equal_in_constant_time(BytesView a, BytesView b) {

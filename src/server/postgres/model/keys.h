@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "machine/commands/kv.h"
+
 namespace queen::postgres {
 
 inline constexpr std::string_view kDocumentPrefix = "connector:";
@@ -18,5 +20,8 @@ inline constexpr std::string_view kRevisionKey = "revision";
 inline std::string pointer_key(std::string_view connector) {
   return std::string("pointer:").append(connector);
 }
+
+// Returns an operation on the row `key` of that namespace.
+machine::KvOp connector_op(machine::KvKind kind, std::string key, std::string value = "");
 
 }  // namespace queen::postgres

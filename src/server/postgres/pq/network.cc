@@ -24,10 +24,6 @@ Executor& Network::executor() {
   return state_->loop;
 }
 
-const NetworkSettings& Network::settings() const {
-  return state_->settings;
-}
-
 std::unique_ptr<Connection> Network::connection(const ConnectionSettings& settings, Reach reach,
                                                 ConnectionOptions options) {
   return state_->driver->connection(

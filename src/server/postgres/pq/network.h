@@ -55,7 +55,6 @@ class Network {
   // Its thread, `queen-pg`, starts with the first call of post(), defer() or post_at(). stop() discards the
   // tasks that wait for a connection; the connections may then be destroyed on any thread.
   Executor& executor();
-  const NetworkSettings& settings() const;
 
   // The result is not yet open.
   std::unique_ptr<Connection> connection(const ConnectionSettings& settings, Reach reach,

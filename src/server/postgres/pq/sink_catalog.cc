@@ -5,6 +5,8 @@
 
 #include <algorithm>
 
+#include "postgres/pq/queries.h"
+
 namespace queen::postgres {
 namespace {
 
@@ -84,19 +86,19 @@ struct SinkRelation {
 };
 
 TargetColumn target_column_of(const SqlRow& row) {
-  const std::string output = row[2].value_or("");
+  const std::string output = sql_text(row[2]);
   const auto kind = output == "json_out" || output == "jsonb_out" ? TargetColumn::Kind::json
                     : output == "byteaout"                        ? TargetColumn::Kind::bytes
                     : output == "record_out"                      ? TargetColumn::Kind::composite
                                                                   : TargetColumn::Kind::plain;
-  return {.name = row[0].value_or(""),
-          .type = row[1].value_or(""),
+  return {.name = sql_text(row[0]),
+          .type = sql_text(row[1]),
           .kind = kind,
-          .is_array = row[3] == "t",
+          .is_array = sql_flag(row[3]),
           .delimiter = row[4].value_or(",")[0],
-          .not_null = row[5] == "t",
-          .always_identity = row[6] == "t",
-          .equates_spellings = row[7] == "t"};
+          .not_null = sql_flag(row[5]),
+          .always_identity = sql_flag(row[6]),
+          .equates_spellings = sql_flag(row[7])};
 }
 
 class SinkInspector {
@@ -197,22 +199,19 @@ class SinkInspector {
 
   // Adds a problem if the role lacks one of `privileges` on the table.
   Task<ConnectorResult<SinkRelation>> read_relation(const TableName& name, std::string_view privileges) {
-    const auto found =
-        co_await connection_.query({.sql = std::string(kSinkRelationQuery),
-                                    .parameters = {name.schema, name.name, std::string(privileges)}},
-                                   8);
+    Statement statement{.sql = std::string(kSinkRelationQuery),
+                        .parameters = {name.schema, name.name, std::string(privileges)}};
+    const auto found = co_await query_row(connection_, std::move(statement), 8);
     if (!found) co_return found.error();
-    if (found->size() != 1)
-      co_return ConnectorError{Code::protocol, "the catalog has not described a table once"};
 
-    const SqlRow& row = found->front();
+    const SqlRow& row = *found;
     SinkRelation out;
-    out.has_schema = row[0] == "t";
-    out.may_create = row[2] == "t";
+    out.has_schema = sql_flag(row[0]);
+    out.may_create = sql_flag(row[2]);
     out.exists = row[3].has_value();
-    out.is_logged = row[4] == "t";
-    out.role = row[6].value_or("");
-    catalog.is_utf8 = row[7] == "t";
+    out.is_logged = sql_flag(row[4]);
+    out.role = sql_text(row[6]);
+    catalog.is_utf8 = sql_flag(row[7]);
     if (row[1] == "f")
       add(Code::privilege, "the role cannot use the schema {}: GRANT USAGE ON SCHEMA {} TO {}", name.schema,
           quote_identifier(name.schema), out.role);
@@ -230,9 +229,9 @@ class SinkInspector {
         co_await connection_.query({.sql = std::string(kSinkIndexesQuery), .parameters = {row[3]}}, 3);
     if (!indexes) co_return indexes.error();
     for (const SqlRow& column : *indexes) {
-      SinkRelation::Index& index = out.unique_indexes[column[0].value_or("")];
-      index.is_primary = column[1] == "t";
-      index.columns.push_back(column[2].value_or(""));
+      SinkRelation::Index& index = out.unique_indexes[sql_text(column[0])];
+      index.is_primary = sql_flag(column[1]);
+      index.columns.push_back(sql_text(column[2]));
     }
     co_return out;
   }

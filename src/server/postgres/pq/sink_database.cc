@@ -4,12 +4,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 
 #include "base/hash.h"
 #include "base/message_content.h"
 #include "base/text.h"
 #include "base/time_units.h"
+#include "postgres/pq/queries.h"
 #include "postgres/pq/sink_catalog.h"
 #include "postgres/pq/sink_statements.h"
 
@@ -50,17 +50,10 @@ ON CONFLICT (sink, partition_uuid) DO UPDATE SET partition = stored.partition RE
 constexpr std::string_view kCommitDurably =
     "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 
-std::optional<std::int64_t> progress_integer(const SqlValue& value) {
-  if (!value) return std::nullopt;
-  std::int64_t out = 0;
-  const auto [end, error] = std::from_chars(value->data(), value->data() + value->size(), out);
-  if (error != std::errc() || end != value->data() + value->size()) return std::nullopt;
-  return out;
-}
-
 std::optional<Progress> progress_of_row(const SqlRow& row) {
-  auto applied = OffsetSet::parse(row[0].value_or(""));
-  const auto last_offset = progress_integer(row[1]), newest_us = progress_integer(row[2]);
+  auto applied = OffsetSet::parse(sql_text(row[0]));
+  const auto last_offset = to_number<std::int64_t>(sql_text(row[1]));
+  const auto newest_us = to_number<std::int64_t>(sql_text(row[2]));
   if (!applied || !last_offset || !newest_us) return std::nullopt;
   if (*last_offset < -1 || *newest_us < 0 || *newest_us / kMsUs > kMessageTimestampMsMax) return std::nullopt;
   return Progress{.applied = *std::move(applied), .last_offset = *last_offset, .newest_us = *newest_us};
@@ -113,7 +106,7 @@ class PqSinkDatabase final : public SinkDatabase {
       for (std::string& sql : catalog->setup) statements.push_back({.sql = std::move(sql)});
       statements.push_back({.sql = "COMMIT"});
     }
-    co_return co_await run_all(std::move(statements));
+    co_return co_await run_all(*connection_, with_timeouts(std::move(statements)));
   }
 
   std::vector<SinkKeyColumn> key() const override {
@@ -142,7 +135,8 @@ class PqSinkDatabase final : public SinkDatabase {
     std::vector<Statement> statements{{.sql = "BEGIN ISOLATION LEVEL READ COMMITTED"}};
     statements.push_back(on_progress(kLockProgress, {connector_, uuid_list, pids.take(), names.take()}));
     if (table) statements.push_back({.sql = fmt::format("LOCK TABLE ONLY {} IN ROW EXCLUSIVE MODE", *table)});
-    if (const Done locked = co_await run_all(std::move(statements)); !locked) co_return locked.error();
+    const Done locked = co_await run_all(*connection_, with_timeouts(std::move(statements)));
+    if (!locked) co_return locked.error();
 
     Statement read_progress = on_progress(kReadProgress, {connector_, uuid_list, table});
     read_progress.has_large_result = true;
@@ -182,7 +176,7 @@ class PqSinkDatabase final : public SinkDatabase {
     statements.push_back(store_progress(progress));
     statements.push_back({.sql = std::string(kCommitDurably)});
     statements.push_back({.sql = "COMMIT"});
-    const auto results = co_await send(std::move(statements));
+    const auto results = co_await connection_->execute_all(with_timeouts(std::move(statements)));
     if (results.back()) {
       if (!writes->source_table.empty()) source_table_ = writes->source_table;
       co_return std::optional<Rejection>();
@@ -303,17 +297,10 @@ class PqSinkDatabase final : public SinkDatabase {
             name, quote_table(settings_.progress_table), quote_literal(connector_))});
   }
 
-  // The result is not empty.
-  Task<std::vector<ConnectorResult<std::uint64_t>>> send(std::vector<Statement> statements) {
-    // The server's own timeout comes first, and says more.
+  // The server's own timeout comes first, and says more.
+  std::vector<Statement> with_timeouts(std::vector<Statement> statements) const {
     for (Statement& statement : statements) statement.timeout_us = (timeout_seconds() + 10) * kSecondUs;
-    return connection_->execute_all(std::move(statements));
-  }
-
-  Task<Done> run_all(std::vector<Statement> statements) {
-    const auto results = co_await send(std::move(statements));
-    if (!results.back()) co_return results.back().error();
-    co_return {};
+    return statements;
   }
 
   Task<ConnectorResult<std::optional<Rejection>>> roll_back(Rejection rejection) {

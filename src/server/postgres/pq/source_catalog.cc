@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include "base/hash.h"
+#include "postgres/pq/queries.h"
 
 namespace queen::postgres {
 namespace {
@@ -82,15 +83,6 @@ std::size_t CatalogTable::bytes() const {
     sum +=
         sizeof column + 2 * column.name.size() + column.type_sql.size() + column.operator_schema_sql.size();
   return sum;
-}
-
-Task<ConnectorResult<SqlRow>> query_row(Connection& connection, Statement statement, std::size_t columns) {
-  auto rows = co_await connection.query(std::move(statement), columns);
-  if (!rows) co_return rows.error();
-  if (rows->size() != 1)
-    co_return ConnectorError{Code::protocol,
-                             fmt::format("the server has sent {} rows instead of one", rows->size())};
-  co_return std::move(rows->front());
 }
 
 SourceCatalog::SourceCatalog(Connection& connection, std::string_view connector, std::string_view slot)

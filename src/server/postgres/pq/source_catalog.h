@@ -4,7 +4,6 @@
 #include <map>
 #include <set>
 
-#include "base/strings.h"
 #include "postgres/pq/connection.h"
 #include "postgres/source/table.h"
 
@@ -81,20 +80,5 @@ class SourceCatalog {
   const std::string comment_;
   std::map<Oid, std::optional<TypeRow>> types_;
 };
-
-// These read a value of a result. They return false, 0 or "" for NULL, and for text of another kind.
-inline bool sql_flag(const SqlValue& value) {
-  return value == "t";
-}
-inline std::string sql_text(const SqlValue& value) {
-  return value.value_or("");
-}
-template <class Number>
-Number sql_number(const SqlValue& value) {
-  return to_number<Number>(sql_text(value)).value_or(0);
-}
-
-// Runs a statement that returns exactly one row.
-Task<ConnectorResult<SqlRow>> query_row(Connection& connection, Statement statement, std::size_t columns);
 
 }  // namespace queen::postgres

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "postgres/pq/queries.h"
 #include "postgres/source/database.h"
 
 namespace queen::postgres {

@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/time_units.h"
+#include "postgres/pq/queries.h"
 #include "postgres/pq/source_checks.h"
 #include "postgres/pq/source_reads.h"
 #include "postgres/source/chunk.h"
@@ -318,7 +319,7 @@ class PqSourceDatabase final : public SourceDatabase {
       co_return done.error();
 
     std::vector<Statement> end{mark_statement(request.mark), {.sql = "COMMIT"}};
-    if (auto done = co_await run_all(std::move(end)); !done) co_return done.error();
+    if (auto done = co_await run_all(*sql_, std::move(end)); !done) co_return done.error();
 
     chunk.is_last = rows < request.rows_max && chunk.rows.size() == rows;
     chunk.table = std::move(table->table);
@@ -355,8 +356,7 @@ class PqSourceDatabase final : public SourceDatabase {
   }
 
   // The application's inserts wait for the lock, and while it is being waited for, so both times are short.
-  Task<Done> emit_outbox(const SourceTable& outbox, const Table& /*table*/,
-                         const std::string& mark) override {
+  Task<Done> emit_outbox(const SourceTable& outbox, const std::string& mark) override {
     const std::string name = outbox.table.text();
     if (auto done = co_await check_outbox_is_small(outbox.table); !done) co_return done;
 
@@ -372,7 +372,7 @@ class PqSourceDatabase final : public SourceDatabase {
                                       outbox_statement(outbox.table, *table, mark),
                                       mark_statement(mark),
                                       {.sql = "COMMIT"}};
-    Done emitted = co_await run_all(std::move(statements));
+    Done emitted = co_await run_all(*sql_, std::move(statements));
     if (!emitted && emitted.error().sqlstate == kQueryCanceled)
       co_return ConnectorError{
           Code::outbox,
@@ -484,7 +484,7 @@ class PqSourceDatabase final : public SourceDatabase {
     std::vector<Statement> begin{{.sql = "BEGIN"},
                                  {.sql = fmt::format("SET LOCAL lock_timeout = '{}'", timeout)},
                                  {.sql = fmt::format("LOCK TABLE {} IN {} MODE", quote_table(name), mode)}};
-    if (auto done = co_await run_all(std::move(begin)); !done) co_return done.error();
+    if (auto done = co_await run_all(*sql_, std::move(begin)); !done) co_return done.error();
 
     auto table = co_await catalog_.table(name);
     if (!table) co_return table.error();
@@ -500,16 +500,10 @@ class PqSourceDatabase final : public SourceDatabase {
     co_return {};
   }
 
-  Task<Done> run_all(std::vector<Statement> statements) {
-    for (const auto& result : co_await sql_->execute_all(std::move(statements)))
-      if (!result) co_return result.error();
-    co_return {};
-  }
-
   Task<Done> run_in_transaction(std::vector<Statement> statements) {
     statements.insert(statements.begin(), Statement{.sql = "BEGIN"});
     statements.push_back({.sql = "COMMIT"});
-    return run_all(std::move(statements));
+    return run_all(*sql_, std::move(statements));
   }
 
   const SourceSettings& settings_;

@@ -7,7 +7,6 @@
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
 #include "machine/model/announced_types.h"
-#include "machine/model/system_namespaces.h"
 #include "postgres/model/keys.h"
 #include "postgres/model/origin.h"
 #include "postgres/source/source.h"
@@ -49,11 +48,7 @@ RequestError being_deleted() {
 // Returns an operation that fails its command unless the row has the version `expect`, which is 0 for none.
 machine::KvOp guarded_op(machine::KvKind kind, std::string key, std::uint64_t expect,
                          std::string value = "") {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = machine::kConnectorsNamespace;
-  op.key = std::move(key);
-  op.value = std::move(value);
+  machine::KvOp op = connector_op(kind, std::move(key), std::move(value));
   op.expect = expect;
   op.required = true;
   return op;

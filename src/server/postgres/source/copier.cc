@@ -113,7 +113,7 @@ Task<Done> Copier::step() {
   const PendingCopy pending = *parts_.committer.pointer().tables[*current_].copy;
   if (table.settings.outbox) {
     mark_ = pending.mark;
-    co_return co_await parts_.database.emit_outbox(table.settings, table.catalog, mark_);
+    co_return co_await parts_.database.emit_outbox(table.settings, mark_);
   }
 
   if (oldest_xid_ < pending.xid_barrier) {

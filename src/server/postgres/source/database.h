@@ -116,7 +116,7 @@ class SourceDatabase {
   // In one transaction, while no other writes to the outbox, emits a message with the prefix `mark` for each
   // of its rows in key order, and then an empty one. The content is a JSON array of kOutboxColumns as text or
   // null.
-  virtual Task<Done> emit_outbox(const SourceTable& outbox, const Table& table, const std::string& mark) = 0;
+  virtual Task<Done> emit_outbox(const SourceTable& outbox, const std::string& mark) = 0;
 };
 
 }  // namespace queen::postgres

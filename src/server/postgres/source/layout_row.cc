@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "base/text.h"
-#include "machine/model/system_namespaces.h"
+#include "postgres/model/keys.h"
 #include "postgres/model/stored.h"
 #include "query/state/state_reads.h"
 #include "wire/json.h"
@@ -34,12 +34,7 @@ std::string layout_json(const PartitionBy& layout) {
 }  // namespace
 
 machine::KvOp record_layout(const SourceTable& table) {
-  machine::KvOp op;
-  op.kind = machine::KvKind::put;
-  op.ns = machine::kConnectorsNamespace;
-  op.key = layout_key(table);
-  op.value = layout_json(table.partition_by);
-  return op;
+  return connector_op(machine::KvKind::put, layout_key(table), layout_json(table.partition_by));
 }
 
 Done check_layout_is_kept(const Context& context, const SourceTable& table) {

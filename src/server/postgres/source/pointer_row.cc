@@ -5,7 +5,6 @@
 #include "base/text.h"
 #include "broker/pipeline/key_activation.h"
 #include "crypto/payload_cipher.h"
-#include "machine/model/system_namespaces.h"
 #include "postgres/model/keys.h"
 #include "postgres/model/stored.h"
 #include "wire/json.h"
@@ -16,14 +15,6 @@ namespace {
 constexpr std::string_view kSealedPrefix = "sealed:";
 // Where guarded() puts the change of the pointer.
 constexpr std::size_t kPointerOp = 1;
-
-machine::KvOp connector_op(machine::KvKind kind, std::string key) {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = machine::kConnectorsNamespace;
-  op.key = std::move(key);
-  return op;
-}
 
 RequestError taken_over() {
   return {ErrorCode::conflict, "the connector has been changed, or another node has taken it over"};

@@ -6,7 +6,7 @@
 
 #include "json/writer.h"
 #include "machine/model/announced_types.h"
-#include "machine/model/system_namespaces.h"
+#include "postgres/model/keys.h"
 #include "postgres/source/type_oids.h"
 
 namespace queen::postgres {
@@ -79,11 +79,7 @@ std::string lake_types_of(std::span<const Column> columns) {
 
 machine::KvOp types_row(machine::KvKind kind, std::string_view connector, std::string_view queue,
                         std::string_view table) {
-  machine::KvOp op;
-  op.kind = kind;
-  op.ns = machine::kConnectorsNamespace;
-  op.key = machine::announced_types_key(queue, fmt::format("{}:{}", connector, table));
-  return op;
+  return connector_op(kind, machine::announced_types_key(queue, fmt::format("{}:{}", connector, table)));
 }
 
 }  // namespace

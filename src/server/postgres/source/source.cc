@@ -17,7 +17,6 @@
 #include <map>
 
 #include "base/time_units.h"
-#include "machine/model/system_namespaces.h"
 #include "postgres/model/keys.h"
 #include "postgres/source/copier.h"
 #include "postgres/source/row_types.h"
@@ -440,11 +439,7 @@ Task<Done> drop_source(Context& context, SourceDatabase& database) {
 }
 
 std::vector<machine::KvOp> forget_source(std::string_view connector, std::string_view pointer) {
-  std::vector<machine::KvOp> ops(1);
-  ops.front().kind = machine::KvKind::del;
-  ops.front().ns = machine::kConnectorsNamespace;
-  ops.front().key = pointer_key(connector);
-
+  std::vector<machine::KvOp> ops{connector_op(machine::KvKind::del, pointer_key(connector))};
   if (const auto decoded = decode_pointer(pointer))
     for (const FollowedTable& table : decoded->tables)
       ops.push_back(withdraw_types(connector, table.queue, table.table));
