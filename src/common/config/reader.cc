@@ -7,6 +7,7 @@
 #include <numeric>
 #include <ranges>
 #include <set>
+#include <tuple>
 
 #include "base/core_scrub.h"
 #include "base/strings.h"
@@ -77,11 +78,17 @@ Reader::Given Reader::find(std::string_view name) const {
 Setting& Reader::declare(const char* name, const char* help, std::string accepted, std::string default_text) {
   const Given given = find(name);
   Setting setting{.name = name, .section = section_, .help = help, .origin = given.origin, .used = enabled_};
+  setting.common = std::exchange(next_is_common_, false);
   setting.value = setting.is_set() ? trim(*given.text) : default_text;
   setting.accepted = std::move(accepted);
   setting.default_text = std::move(default_text);
   known_names_.emplace_back(name);
   return settings_.emplace_back(std::move(setting));
+}
+
+Reader& Reader::common() {
+  next_is_common_ = true;
+  return *this;
 }
 
 std::vector<Setting> Reader::only_if(bool enabled, const std::function<void()>& declare) {
@@ -186,6 +193,7 @@ std::string_view Reader::secret(const char* name, const char* help, Setting::Typ
     to_scrub_.emplace_back(found->second);
   known_names_.insert(known_names_.end(), {name, file_variable});
   settings_.push_back({name, section_, help, type, "text", "", masked(value), given.origin, enabled_});
+  settings_.back().common = std::exchange(next_is_common_, false);
   return enabled_ ? value : "";
 }
 
@@ -204,6 +212,12 @@ std::string_view Reader::read_secret_file(const std::string& variable, std::stri
 std::string Reader::other(const char* name) {
   known_names_.emplace_back(name);
   return trim(find(name).text.value_or(""));
+}
+
+void Reader::retired(const char* name, std::string_view instead) {
+  retired_names_.emplace_back(name);
+  if (find(name).origin == Origin::unset) return;
+  warnings_.push_back({name, "", fmt::format("no longer a setting, so remove it; {}", instead)});
 }
 
 Setting& Reader::require(Setting& setting) {
@@ -244,10 +258,13 @@ Setting& Reader::operator[](std::string_view name) {
 }
 
 void Reader::warn_if_unknown(const std::string& name) {
+  if (std::ranges::count(known_names_, name) > 0 || std::ranges::count(retired_names_, name) > 0) return;
+
+  // A variable of the tests is never suggested for a setting.
   const auto distance = [&name](const std::string& known) {
-    return std::pair(edit_distance(lower_ascii(name), lower_ascii(known)), !known.starts_with(name));
+    return std::tuple(is_for_tests(known) != is_for_tests(name),
+                      edit_distance(lower_ascii(name), lower_ascii(known)), !known.starts_with(name));
   };
-  if (std::ranges::count(known_names_, name) > 0) return;
   warnings_.push_back(
       {name, "", "no such setting; the nearest name is " + std::ranges::min(known_names_, {}, distance)});
 }
@@ -271,6 +288,10 @@ Status Reader::finish() {
   for (const std::string_view secret : std::set(to_scrub_.begin(), to_scrub_.end()))
     register_secret(trim(secret));
   return status_;
+}
+
+bool is_for_tests(std::string_view name) {
+  return name.starts_with("QUEEN_TEST_");
 }
 
 std::optional<std::uint64_t> parse_number(std::string_view text, std::uint64_t min, std::uint64_t max) {

@@ -5,6 +5,9 @@
 // The value that the member has before the call is the default. The reader records each declaration, and
 // `queen --help`, `queen --check-config`, the startup log and the reference page are printed from the
 // records.
+//
+// A name that starts with QUEEN_TEST_ is not a setting for operators. It lets an end-to-end test inject a
+// fault or change an internal limit, and is printed only where it is set.
 #pragma once
 
 #include <fmt/format.h>
@@ -54,7 +57,8 @@ struct Setting {
   std::string default_text{};  // empty = unset
   std::string value{};         // the effective value; masked if it is secret
   Origin origin = Origin::unset;
-  bool used = true;  // false if its feature is off
+  bool used = true;     // false if its feature is off
+  bool common = false;  // see Reader::common()
 
   bool is_set() const { return used && origin != Origin::unset; }
   bool is_secret() const { return type == Type::secret || type == Type::key; }
@@ -84,6 +88,9 @@ class Reader {
 
   // Sets the heading of the following declarations. Several modules may use the same one.
   void section(const char* heading) { section_ = heading; }
+  // Marks the next declaration as one that most deployments need: `in.common().integer(...)`. Those open the
+  // reference page, and `queen --help` lists them.
+  Reader& common();
   // Calls `declare`. If `enabled` is false, its settings keep their defaults, and its errors and warnings are
   // dropped. Returns the settings that were given and ignored.
   std::vector<Setting> only_if(bool enabled, const std::function<void()>& declare);
@@ -115,6 +122,8 @@ class Reader {
   std::string_view secret(const char* name, const char* help, Setting::Type type = Setting::Type::secret);
   // Returns the value of a variable that is not a setting, such as HOSTNAME. It is not reported as unknown.
   std::string other(const char* name);
+  // Warns if `name`, a setting of an earlier release, is given. `instead` says what applies now.
+  void retired(const char* name, std::string_view instead);
 
   template <class... Args>
   void fail(fmt::format_string<Args...> message, Args&&... args) {
@@ -166,12 +175,15 @@ class Reader {
   Label label_;
   std::string_view section_;
   bool enabled_ = true;
+  bool next_is_common_ = false;
   std::deque<Setting> settings_;
   std::vector<std::string> known_names_;
+  std::vector<std::string_view> retired_names_;
   std::vector<Warning> warnings_;
   Status status_;
 };
 
+bool is_for_tests(std::string_view name);
 // Returns nullopt unless `text` is a decimal number from `min` to `max`.
 std::optional<std::uint64_t> parse_number(std::string_view text, std::uint64_t min, std::uint64_t max);
 // Splits a comma-separated list, trims the items and drops the empty ones.

@@ -1,5 +1,5 @@
 // Prints the settings that a Reader has recorded. Secrets appear only masked, and URLs as redact_urls()
-// leaves them.
+// leaves them. The variables of the tests appear only if they are set.
 #pragma once
 
 #include "config/reader.h"

@@ -11,17 +11,10 @@ using config::kMiBAsBytes, config::kMsAsUs, config::kSecondsAsUs, config::Settin
 void read_memory_settings(config::Reader& in, std::uint64_t memory_bytes, Settings& out) {
   in.section("Memory");
   MemorySettings& memory = out.memory;
-  in.integer(memory.limit_bytes, "QUEEN_MEMORY_LIMIT_MB", {0, 1LL << 30, kMiBAsBytes, memory_bytes},
-             "Memory that the process may use. 0 = the limit of its cgroup, or else the machine's memory. "
-             "Under a small limit, the memory budgets that are not set shrink to fit it.");
-  const Setting& high = in.percent(
-      memory.high_pct, "QUEEN_MEMORY_HIGH_PCT",
-      "Anonymous memory, as a share of the limit, at which writes that add data are rejected with 503.");
-  memory.low_pct = std::min(memory.low_pct, memory.high_pct);
-  const Setting& low =
-      in.percent(memory.low_pct, "QUEEN_MEMORY_LOW_PCT",
-                 "Anonymous memory, as a share of the limit, below which writes are accepted again.");
-  if (memory.low_pct > memory.high_pct) in.reject(low, "must not exceed {}={}", high.name, high.value);
+  in.common().integer(
+      memory.limit_bytes, "QUEEN_MEMORY_LIMIT_MB", {0, 1LL << 30, kMiBAsBytes, memory_bytes},
+      "Memory that the process may use. 0 = the limit of its cgroup, or else the machine's memory. "
+      "Under a small limit, the memory budgets that are not set shrink to fit it.");
 
   in.integer(memory.tenant_bytes_max, "QUEEN_TENANT_MEMORY_MB",
              {0, 1LL << 30, kMiBAsBytes, std::max(memory.limit_bytes / 8, config::kBudgetBytesMin)},
@@ -96,14 +89,13 @@ void read_store_settings(config::Reader& in, Settings& out) {
   in.integer(out.scrub_rows_per_s, "QUEEN_STORE_SCRUB_ROWS_PER_S", {1, 1'000'000, "rows"},
              "Rows verified per second during a scrub.");
 
-  const Setting& high = in.percent(out.disk_high_pct, "QUEEN_RAFT_DISK_HIGH_PCT",
-                                   "Disk usage at which writes that need space are rejected with 507.");
+  const Setting& high =
+      in.common().percent(out.disk_high_pct, "QUEEN_RAFT_DISK_HIGH_PCT",
+                          "Disk usage at which writes that need space are rejected with 507.");
   out.disk_low_pct = std::min(out.disk_low_pct, out.disk_high_pct);
   const Setting& low = in.percent(out.disk_low_pct, "QUEEN_RAFT_DISK_LOW_PCT",
                                   "Disk usage below which writes are accepted again.");
   if (out.disk_low_pct > out.disk_high_pct) in.reject(low, "must not exceed {}={}", high.name, high.value);
-  in.integer(out.disk_check_us, "QUEEN_RAFT_DISK_CHECK_MS", {10, 60'000, kMsAsUs},
-             "Interval between checks of disk and memory usage.");
 }
 
 void read_log_settings(config::Reader& in, Settings& out) {
@@ -214,7 +206,7 @@ Settings read_settings(config::Reader& in, std::uint64_t memory_bytes, std::size
 
   in.section("Node and data directory");
   const Setting& directory =
-      in.text(out.directory, "QUEEN_RAFT_DIR", "Data directory of this node; locked while in use.");
+      in.common().text(out.directory, "QUEEN_RAFT_DIR", "Data directory of this node; locked while in use.");
   if (out.directory.empty()) in.reject(directory, "is empty: it must name the data directory");
 
   read_memory_settings(in, memory_bytes, out);

@@ -15,7 +15,7 @@ bool accepts_key(const JwtSettings& jwt, KeyType type) {
 void read_jwt_secret(Reader& in, JwtSettings& jwt) {
   constexpr std::size_t kBytesMin = 32;  // RFC 7518, section 3.2
   const std::string secret(
-      in.secret("JWT_SECRET", "Secret of the HS algorithms, of at least 32 random bytes."));
+      in.common().secret("JWT_SECRET", "Secret of the HS algorithms, of at least 32 random bytes."));
   if (secret.empty()) return;
   if (secret.find("-----BEGIN ") != std::string::npos)
     in.fail("JWT_SECRET is invalid: it is a PEM key; put a public key in JWT_PUBLIC_KEY");
@@ -204,9 +204,10 @@ Settings read_settings(Reader& in, std::string_view host_name, const std::string
 
   in.section("Authentication");
   bool enabled = false;
-  in.boolean(enabled, "JWT_ENABLED",
-             "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY, JWT_JWKS_URL "
-             "or QUEEN_OIDC_ROLES. With any other JWT_ setting, it must be set to true or false.");
+  in.common().boolean(
+      enabled, "JWT_ENABLED",
+      "Require a JSON Web Token on the broker's port. Needs JWT_SECRET, JWT_PUBLIC_KEY, JWT_JWKS_URL "
+      "or QUEEN_OIDC_ROLES. With any other JWT_ setting, it must be set to true or false.");
   if (group_roles.is_set() && !enabled)
     in.fail("QUEEN_OIDC_ROLES needs JWT_ENABLED=true, or nobody has to sign in");
   for (const Setting& ignored : in.only_if(enabled, [&] { out.jwt = read_jwt(in, group_roles); }))

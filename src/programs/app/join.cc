@@ -242,11 +242,10 @@ std::string refusal_of(const NodeSettings& settings, bool from_loopback, const J
 }  // namespace
 
 void declare_join_settings(config::Reader& in) {
-  const config::Setting& members =
-      in.text("QUEEN_RAFT_JOIN_ADDR",
-              "The peer address of a running member, or several, comma separated. With an empty data "
-              "directory, the node "
-              "joins that cluster, and takes its id and the settings that all nodes share from it.");
+  const config::Setting& members = in.common().text(
+      "QUEEN_RAFT_JOIN_ADDR",
+      "The peer address of a running member, or several, comma separated. With an empty data directory, the "
+      "node joins that cluster, and takes its id and the settings that all nodes share from it.");
   for (const std::string& address : config::list_items(members.value))
     if (!config::parse_address(address)) in.reject(members, "has the item '{}': use host:port", address);
 

@@ -5,7 +5,6 @@
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
-#include <array>
 #include <chrono>
 #include <csignal>
 #include <cstdio>
@@ -121,15 +120,6 @@ CLI::Option* add_override(CLI::App& app, Options& options, const char* option,
 // A CLI11 validator. CLI::Range would accept "0x50", which the setting does not.
 std::string check_port(const std::string& text) {
   return config::parse_number(text, 0, 65535) ? "" : fmt::format("{} is not a number from 0 to 65535", text);
-}
-
-// The settings that --help lists: what a first deployment needs.
-bool is_common(const config::Setting& setting) {
-  constexpr auto kCommon = std::to_array<std::string_view>(
-      {"LOG_LEVEL", "QUEEN_RAFT_DISK_HIGH_PCT", "JWT_ENABLED", "JWT_SECRET", "QUEEN_TLS_CERT",
-       "QUEEN_TLS_KEY", "QUEEN_ENCRYPTION_KEY", "QUEEN_RAFT_REPLICATOR", "QUEEN_RAFT_NODE_ID",
-       "QUEEN_RAFT_PEERS", "QUEEN_RAFT_TOKEN", "QUEEN_KAFKA_PORT", "QUEEN_KAFKA_ADVERTISED_ADDR"});
-  return std::ranges::count(kCommon, setting.name) > 0;
 }
 
 constexpr std::string_view kExamples = R"(Examples:
@@ -298,9 +288,9 @@ int main(int argc, char** argv) {
   cli.set_version_flag("--version", fmt::format("queen {}", app::kVersion), "Print the version.");
   CLI11_PARSE(cli, argc, argv);
   if (*help || *help_all) {
-    fmt::print("{}\n{}\n{}", cli.help(),
-               config::as_help(config::sections_of(defaults, *help_all ? nullptr : app::is_common)),
-               app::kExamples);
+    const auto sections =
+        *help_all ? config::sections_of(defaults) : config::sections_of(defaults, &config::Setting::common);
+    fmt::print("{}\n{}\n{}", cli.help(), config::as_help(sections), app::kExamples);
     return 0;
   }
   if (*markdown) {

@@ -155,9 +155,10 @@ void read_transport(Reader& in, NodeSettings& out) {
       "QUEEN_RAFT_LISTEN",
       "host:port that the peer port binds. Defaults to this node's address in QUEEN_RAFT_PEERS.", tcp.listen);
   tcp.listen = listen.value;
-  tcp.token = trim(in.secret("QUEEN_RAFT_TOKEN",
-                             "Secret of at least 16 bytes with which nodes authenticate each other. Must be "
-                             "the same on every node."));
+  tcp.token =
+      trim(in.common().secret("QUEEN_RAFT_TOKEN",
+                              "Secret of at least 16 bytes with which nodes authenticate each other. Must be "
+                              "the same on every node."));
   in.check_length("QUEEN_RAFT_TOKEN", tcp.token);
   tcp.tls = read_peer_tls(in);
   if (!config::parse_address(tcp.listen)) in.reject(listen, "must be host:port");
@@ -167,10 +168,11 @@ void read_transport(Reader& in, NodeSettings& out) {
 void read_cluster(Reader& in, NodeSettings& out) {
   in.section("Node and data directory");
   bool replicated = false;
-  in.choice(replicated, "QUEEN_RAFT_REPLICATOR",
-            {"a replicator", {{"local", false}, {"raft", true}, {"openraft", true}}},
-            "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory "
-            "is created.");
+  in.common().choice(
+      replicated, "QUEEN_RAFT_REPLICATOR",
+      {"a replicator", {{"local", false}, {"raft", true}, {"openraft", true}}},
+      "local: a single node. raft (or openraft): a member of a cluster. Fixed when the data directory "
+      "is created.");
   const std::uint64_t group_bytes = out.broker.memory.limit_bytes / out.groups.open_max;
   out.broker.raft = replica::read_raft_settings(in, out.api.node_name, group_bytes);
   out.api.node_id = out.broker.raft->self;
@@ -218,11 +220,11 @@ void check_log_layout(Reader& in, const broker::Settings& broker) {
 // Only the cipher keeps a copy of the keys.
 void read_encryption_keys(Reader& in, NodeSettings& out) {
   in.section("Security");
-  std::string key =
-      trim(in.secret("QUEEN_ENCRYPTION_KEY",
-                     "Key of 64 hex digits that encrypts the payloads of queues with encryptionEnabled. "
-                     "Every node needs it. If unset, those queues reject messages.",
-                     Setting::Type::key));
+  std::string key = trim(
+      in.common().secret("QUEEN_ENCRYPTION_KEY",
+                         "Key of 64 hex digits that encrypts the payloads of queues with encryptionEnabled. "
+                         "Every node needs it. If unset, those queues reject messages.",
+                         Setting::Type::key));
   const std::string_view list = in.secret(
       "QUEEN_ENCRYPTION_OLD_KEYS",
       "Up to 8 keys, comma separated, that only decrypt, for key rotation. Requires QUEEN_ENCRYPTION_KEY.",
@@ -315,6 +317,44 @@ bool read_sink(Reader& in, unsigned cores, NodeSettings& out) {
   return !has_lake && was_valid && !in.status();
 }
 
+// The internal limits that end-to-end tests change in order to reach them, or to stay clear of them.
+void read_test_limits(Reader& in, NodeSettings& out) {
+  in.section("Tests only");
+  in.integer(out.backup_idle_us, "QUEEN_TEST_BACKUP_IDLE_MS", {100, 86'400'000, kMsAsUs},
+             "A backup that its client does not read for this long is abandoned.");
+  in.integer(out.http.write_timeout_us, "QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS", {100, 3'600'000, kMsAsUs},
+             "A connection is closed if the client stops reading a response for this long.");
+  in.integer(out.broker.disk_check_us, "QUEEN_TEST_DISK_CHECK_MS", {10, 60'000, kMsAsUs},
+             "Interval between checks of disk and memory usage.");
+
+  broker::MemorySettings& memory = out.broker.memory;
+  const Setting& high = in.percent(memory.high_pct, "QUEEN_TEST_MEMORY_HIGH_PCT",
+                                   "Share of the memory limit at which writes that add data are rejected.");
+  memory.low_pct = std::min(memory.low_pct, memory.high_pct);
+  const Setting& low = in.percent(memory.low_pct, "QUEEN_TEST_MEMORY_LOW_PCT",
+                                  "Share of the memory limit below which writes are accepted again.");
+  if (memory.low_pct > memory.high_pct) in.reject(low, "must not exceed {}={}", high.name, high.value);
+}
+
+// These were settings in release 0.2. A node that is still given one starts, because the limit that applies
+// is the default of that release.
+void warn_of_retired_settings(Reader& in, const NodeSettings& node) {
+  in.retired("QUEEN_BACKUP_IDLE_MS",
+             fmt::format("a backup that is not read for {} ms is abandoned", node.backup_idle_us / kMsUs));
+  in.retired("QUEEN_HTTP_WRITE_TIMEOUT_MS",
+             fmt::format("a client that stops reading for {} ms is disconnected",
+                         node.http.write_timeout_us / kMsUs));
+  in.retired("QUEEN_RAFT_DISK_CHECK_MS",
+             fmt::format("disk and memory usage are checked every {} ms", node.broker.disk_check_us / kMsUs));
+
+  const std::string watermarks = fmt::format(
+      "writes are rejected from {}% of QUEEN_MEMORY_LIMIT_MB until usage is below {}%, so change that limit "
+      "instead",
+      node.broker.memory.high_pct, node.broker.memory.low_pct);
+  in.retired("QUEEN_MEMORY_HIGH_PCT", watermarks);
+  in.retired("QUEEN_MEMORY_LOW_PCT", watermarks);
+}
+
 void read_fault_injection(Reader& in, NodeSettings& out) {
   in.section("Tests only");
   in.text(out.test_faults, "QUEEN_TEST_FAULTS",
@@ -339,14 +379,11 @@ void read_fault_injection(Reader& in, NodeSettings& out) {
 Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   NodeSettings out;
   in.section("Server");
-  const Setting& filter = in.text(out.log_level, "LOG_LEVEL",
-                                  "Log filter: a comma-separated list of level and target=level items.");
+  const Setting& filter = in.common().text(
+      out.log_level, "LOG_LEVEL", "Log filter: a comma-separated list of level and target=level items.");
   if (!is_log_filter(out.log_level))
     in.reject(filter, "has an unknown level: use trace, debug, info, warn or error");
   in.boolean(out.log_json, "QUEEN_LOG_JSON", "Write each log line as a JSON object.");
-  in.integer(
-      out.backup_idle_us, "QUEEN_BACKUP_IDLE_MS", {100, 86'400'000, kMsAsUs},
-      "A backup that its client does not read for this long is abandoned, and its disk space is freed.");
   out.ca_file = in.other("SSL_CERT_FILE");
   for (const char* name : {"QUEEN_TOKEN", "QUEEN_TOKEN_FILE"}) in.other(name);  // queenctl's
 
@@ -368,7 +405,9 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   if (out.kafka && out.api.node_id.value > kafka::kBrokerIdMax)
     in.reject(in["QUEEN_RAFT_NODE_ID"], "must be at most {} for Kafka clients", kafka::kBrokerIdMax);
   refuse_unsafe_settings(in, out);
+  read_test_limits(in, out);
   read_fault_injection(in, out);
+  warn_of_retired_settings(in, out);
   if (auto status = in.finish(); !status) {
     // The prefix says why the setting is read at all, and so how to start without the sink.
     if (sink_is_invalid) status.error().what.insert(0, "QUEEN_S3_EMBEDDED=true: ");

@@ -8,7 +8,7 @@ namespace queen::kafka {
 namespace {
 
 void read_advertised_address(config::Reader& in, Settings& out) {
-  const config::Setting& given = in.text(
+  const config::Setting& given = in.common().text(
       "QUEEN_KAFKA_ADVERTISED_ADDR",
       "host or host:port at which clients reach this node. Defaults to the host of its HTTP address in "
       "QUEEN_RAFT_PEERS, and on a single node to the address that the client has connected to.");
@@ -24,8 +24,8 @@ void read_advertised_address(config::Reader& in, Settings& out) {
 }
 
 void read_listener_settings(config::Reader& in, Settings& out) {
-  in.integer(out.port, "QUEEN_KAFKA_PORT", {0, 65535},
-             "Port of the Kafka listener, on QUEEN_BIND_ADDR; 0 lets the system choose one.");
+  in.common().integer(out.port, "QUEEN_KAFKA_PORT", {0, 65535},
+                      "Port of the Kafka listener, on QUEEN_BIND_ADDR; 0 lets the system choose one.");
   read_advertised_address(in, out);
   in.boolean(out.auto_create_topics, "QUEEN_KAFKA_AUTO_CREATE_TOPICS",
              "Creates a missing topic when a client that may produce asks for it.");
@@ -41,8 +41,8 @@ std::optional<Settings> read_settings(config::Reader& in) {
   in.section("Kafka");
   Settings out;
   bool enabled = false;
-  in.boolean(enabled, "QUEEN_KAFKA_EMBEDDED",
-             "Starts the Kafka listener. In a cluster, set it on every node.");
+  in.common().boolean(enabled, "QUEEN_KAFKA_EMBEDDED",
+                      "Starts the Kafka listener. In a cluster, set it on every node.");
   for (const config::Setting& ignored : in.only_if(enabled, [&] { read_listener_settings(in, out); }))
     in.warn(ignored, "QUEEN_KAFKA_EMBEDDED is off, so there is no Kafka listener");
   return enabled ? std::optional(out) : std::nullopt;

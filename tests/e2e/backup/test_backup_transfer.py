@@ -100,7 +100,7 @@ def test_two_backups_may_be_open_and_requests_name_no_files(broker):
 
 
 def test_a_client_that_leaves_before_the_response_holds_nothing(make_broker):
-    node = make_broker(QUEEN_BACKUP_IDLE_MS="3600000").start()
+    node = make_broker(QUEEN_TEST_BACKUP_IDLE_MS="3600000").start()
 
     def released_by_the_node() -> bool:
         """The node may respond before it notices the close. Such an attempt is cleaned up and repeated."""
@@ -122,20 +122,20 @@ def test_a_client_that_leaves_before_the_response_holds_nothing(make_broker):
 
 
 def test_a_stalled_or_killed_client_loses_its_backup(make_broker):
-    node = with_data(make_broker(QUEEN_BACKUP_IDLE_MS="500").start())
+    node = with_data(make_broker(QUEEN_TEST_BACKUP_IDLE_MS="500").start())
     stalled, killed = stalled_backup(node), stalled_backup(node)
     killed.kill()
     killed.communicate()
     wait_until(lambda: node.log().count("backup_expired") == 2 and held_backups(node) == [], explain=node.log_tail)
     rest, errors = stalled.communicate(timeout=60)
     assert stalled.returncode != 0
-    assert b"QUEEN_BACKUP_IDLE_MS" in errors
+    assert b"it was not read for 500 ms" in errors
     queenctl("verify-backup", "-", stdin=b"b" + rest, status=1)
 
 
 @pytest.mark.parametrize("ending", ["interrupt", "closed pipe"])
 def test_a_client_that_gives_up_releases_its_backup(make_broker, ending):
-    node = with_data(make_broker(QUEEN_BACKUP_IDLE_MS="3600000").start())
+    node = with_data(make_broker(QUEEN_TEST_BACKUP_IDLE_MS="3600000").start())
     backup = stalled_backup(node)
     if ending == "interrupt":
         backup.send_signal(signal.SIGINT)

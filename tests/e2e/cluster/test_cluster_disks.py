@@ -568,7 +568,7 @@ def push_random(node: Node, megabytes: int) -> None:
 @pytest.mark.parametrize("leader_id", [1, 2], ids=["leader", "follower"])
 def test_a_voter_gives_up_the_log_of_a_stalled_learner_below_its_watermark(make_cluster, leader_id):
     cluster = make_cluster(
-        QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_QLOG_PREALLOC_KB="0", QUEEN_RAFT_DISK_CHECK_MS="50"
+        QUEEN_RAFT_QLOG_ZSTD_LEVEL="0", QUEEN_RAFT_QLOG_PREALLOC_KB="0", QUEEN_TEST_DISK_CHECK_MS="50"
     )
     small, leader = cluster[1], cluster[leader_id]
     with mounted("-t", "tmpfs", "-o", "size=32m", "tmpfs") as volume, contextlib.closing(small):

@@ -201,7 +201,7 @@ def test_a_group_serves_without_the_majority_of_the_directory_group(make_cluster
 def test_a_follower_that_is_short_of_memory_stops_the_growth_of_its_group(make_cluster):
     cluster = make_cluster(**ONE_GROUP).start()
     leader, follower, _ = cluster.holders(1)
-    follower.restart(QUEEN_MEMORY_LIMIT_MB="128", QUEEN_MEMORY_HIGH_PCT="2", QUEEN_MEMORY_LOW_PCT="1")
+    follower.restart(QUEEN_MEMORY_LIMIT_MB="128", QUEEN_TEST_MEMORY_HIGH_PCT="2", QUEEN_TEST_MEMORY_LOW_PCT="1")
     refused = wait_until(lambda: try_push(leader), lambda response: response.status_code == 503)
     assert refused.json()["code"] == "memory_pressure"
     assert f"node {follower.id}," in refused.text

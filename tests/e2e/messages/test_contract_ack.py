@@ -523,7 +523,7 @@ def test_every_message_comes_within_lease_and_two_seconds(broker):
 
 def test_an_unread_pop_response_releases_its_lease(make_broker):
     """The write timeout releases the lease, and the delivery attempt is not counted."""
-    broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="500").start()
+    broker = make_broker(QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS="500").start()
     options(broker, leaseTime=300)
     for i in range(8):
         broker.push([item(payload=str(i) + "x" * 4_000_000)])

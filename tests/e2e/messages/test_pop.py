@@ -411,7 +411,7 @@ def test_an_empty_response_with_a_conflation_flag_is_200(broker):
 
 
 def test_a_client_that_never_reads_is_disconnected_and_its_leases_are_released(make_broker):
-    broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="1000").start()
+    broker = make_broker(QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS="1000").start()
     payload = "x" * 200_000
     for n in range(60):
         broker.push([{"queue": "big", "partition": "p", "transactionId": f"m{n}", "payload": payload}])

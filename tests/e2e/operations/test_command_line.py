@@ -53,9 +53,13 @@ def test_help_lists_the_common_settings_and_help_all_lists_every_one():
     def listed(option):
         return set(re.findall(r"^    (\w+)=", queen(option).stdout, re.M))
 
-    documented = set(re.findall(r"^\| `(\w+)`", (ROOT / "docs/reference/configuration.md").read_text(), re.M))
-    assert len(listed("--help")) == 13
-    assert listed("--help") < listed("--help-all") == documented
+    def documented(text):
+        return set(re.findall(r"^\| `(\w+)`", text, re.M))
+
+    _, first_section, other_sections = (ROOT / "docs/reference/configuration.md").read_text().split("\n## ", 2)
+    assert len(listed("--help")) == 20
+    assert listed("--help") == documented(first_section)
+    assert listed("--help-all") == documented(other_sections)
 
 
 def test_help_mentions_kafka_and_clusters():

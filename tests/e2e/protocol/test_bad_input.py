@@ -251,7 +251,7 @@ def test_ten_thousand_idle_connections_do_not_delay_pushes(broker):
 @pytest.mark.serial
 def test_a_client_that_never_reads_is_closed_and_its_messages_are_redelivered(make_broker):
     """The write timeout closes the connection, the peer and queue are logged, and the lease is released."""
-    broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="1000").start()
+    broker = make_broker(QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS="1000").start()
     broker.post("/api/v1/configure", {"queue": "big", "options": {"leaseTime": 4}})
     for number in range(20):
         broker.push([{"queue": "big", "partition": "p", "transactionId": f"t{number}", "payload": "x" * 1_000_000}])

@@ -589,7 +589,7 @@ def test_a_body_above_the_limit_is_413_before_it_is_read(make_broker):
 @pytest.mark.serial
 def test_slow_readers_do_not_delay_other_clients(make_broker):
     """Forty clients ask for 8 MiB each and read nothing."""
-    broker = make_broker(QUEEN_HTTP_WRITE_TIMEOUT_MS="3000").start()
+    broker = make_broker(QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS="3000").start()
     broker.push([item(payload="x" * 4_000_000) for _ in range(2)])
     body = json.dumps({"entries": [{"queue": "q", "partition": "p", "offset": 0, "maxBytes": 8388608}]}).encode()
     lines = []

@@ -160,7 +160,7 @@ def test_removing_messages_frees_a_full_volume_before_the_seal_age(on_volume, re
 def test_a_full_volume_blocks_pushes_before_the_next_watermark_check(on_volume):
     """Pushes can fill the volume between two usage checks, even though later small pushes would still fit."""
     broker = on_volume(
-        QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_RAFT_DISK_CHECK_MS="60000"
+        QUEEN_RAFT_DISK_HIGH_PCT="85", QUEEN_RAFT_DISK_LOW_PCT="80", QUEEN_TEST_DISK_CHECK_MS="60000"
     ).start()
     pusher = Pusher(broker)
     assert pusher.fill().status_code == 507
@@ -287,7 +287,7 @@ def test_a_full_volume_drains_using_the_reserve_and_recovers(large_volume, work)
         QUEEN_RAFT_DURABLE_EVERY_MS="100",
         QUEEN_RAFT_DISK_HIGH_PCT="100",
         QUEEN_RAFT_DISK_LOW_PCT="90",
-        QUEEN_RAFT_DISK_CHECK_MS="10",
+        QUEEN_TEST_DISK_CHECK_MS="10",
     )
     broker.log_path = work / "broker.log"
     try:

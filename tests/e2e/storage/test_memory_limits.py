@@ -76,8 +76,8 @@ def test_memory_pressure_rejects_new_data_while_consumers_go_on(make_broker):
 def test_writes_resume_once_the_data_is_deleted(make_broker):
     broker = make_broker(
         QUEEN_MEMORY_LIMIT_MB="100",
-        QUEEN_MEMORY_HIGH_PCT="60",
-        QUEEN_MEMORY_LOW_PCT="45",
+        QUEEN_TEST_MEMORY_HIGH_PCT="60",
+        QUEEN_TEST_MEMORY_LOW_PCT="45",
         QUEEN_KV_WRITE_RATE="1000000",
         QUEEN_KV_WRITE_BURST="1000000",
     ).start()
@@ -95,7 +95,7 @@ def test_writes_resume_once_the_data_is_deleted(make_broker):
 
 @pytest.mark.full
 def test_deleting_a_large_queue_under_pressure_stays_within_the_limit(make_broker):
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_MEMORY_HIGH_PCT="78", DEFAULT_TIMEOUT="300000").start()
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="100", QUEEN_TEST_MEMORY_HIGH_PCT="78", DEFAULT_TIMEOUT="300000").start()
 
     def push_to_new_partitions() -> int:
         items = [{"queue": "q", "partition": uuid.uuid4().hex * 3, "payload": 1} for _ in range(1000)]
@@ -461,7 +461,7 @@ def test_waiting_ephemeral_pops_without_leases_take_turns_within_the_limit(make_
 @pytest.mark.full
 def test_ephemeral_pops_that_wait_for_the_response_budget_leave_their_messages_in_the_queue(make_broker):
     # On a busy machine the pushes take longer than a client may leave its response unread by default.
-    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_HTTP_WRITE_TIMEOUT_MS="300000").start()
+    broker = make_broker(QUEEN_MEMORY_LIMIT_MB="256", QUEEN_TEST_HTTP_WRITE_TIMEOUT_MS="300000").start()
     pops = {
         f"q{n}": f"/api/v1/ephemeral/pop?queue=q{n}&autoAck=true&wait=true&timeout=60000&batch=8" for n in range(50)
     }

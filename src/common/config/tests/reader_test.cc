@@ -93,5 +93,32 @@ TEST(Reader, SuggestsTheNearestNameForAnUnknownOne) {
   EXPECT_EQ(read.in.warnings()[1].text, "no such setting; the nearest name is QUEEN_ON");
 }
 
+TEST(Reader, ExplainsARetiredNameAndNeverSuggestsIt) {
+  Example read({.environment = {{"QUEEN_WAIT_S", "1"}}, .file = {{"QUEEN_WAIT_US", "2"}}});
+  read.in.retired("QUEEN_WAIT_US", "the wait is fixed");
+  read.in.retired("QUEEN_NOT_GIVEN", "nothing applies");
+
+  ASSERT_TRUE(read.in.finish());
+  ASSERT_EQ(read.in.warnings().size(), 2U);
+  EXPECT_EQ(read.in.warnings()[0].name, "QUEEN_WAIT_US");
+  EXPECT_EQ(read.in.warnings()[0].text, "no longer a setting, so remove it; the wait is fixed");
+  EXPECT_EQ(read.in.warnings()[1].text, "no such setting; the nearest name is QUEEN_WAIT_MS");
+}
+
+TEST(Reader, ShowsAVariableOfTheTestsOnlyIfItIsSet) {
+  Reader in({.environment = {{"QUEEN_TEST_GIVEN", "a"}, {"QUEEN_BEST_UNSET", "b"}}});
+  in.section("Example");
+  in.text("QUEEN_NAME", "A name.");
+  in.text("QUEEN_TEST_GIVEN", "A fault.");
+  in.text("QUEEN_TEST_UNSET", "A fault.");
+
+  ASSERT_TRUE(in.finish());
+  EXPECT_EQ(as_effective_values(sections_of(in)),
+            "# Example\nQUEEN_NAME=\nQUEEN_TEST_GIVEN=a  # environment\n");
+  EXPECT_EQ(shareable_values(in).size(), 2U);
+  ASSERT_EQ(in.warnings().size(), 1U);
+  EXPECT_EQ(in.warnings()[0].text, "no such setting; the nearest name is QUEEN_NAME");
+}
+
 }  // namespace
 }  // namespace queen::config::reader_test

@@ -44,7 +44,7 @@ Task<RequestResult<Backups::Created>> Backups::create(std::size_t group) {
     co_return RequestError{
         ErrorCode::overloaded,
         fmt::format("{} backups of this node are in progress, which is the limit; one whose "
-                    "client has gone is released after QUEEN_BACKUP_IDLE_MS ({})",
+                    "client has gone is released after {} ms",
                     kOpenMax, parts_.idle_us / 1000)};
 
   const auto backup = std::make_shared<Backup>();
@@ -101,8 +101,7 @@ RequestResult<Backups::BackupPtr> Backups::find(const std::string& id) const {
   if (found != open_.end() && found->second->readable) return found->second;
   return RequestError{
       ErrorCode::no_such_backup,
-      fmt::format("this node has no such backup: it was not read for QUEEN_BACKUP_IDLE_MS ({}), the node has "
-                  "restarted, or {}",
+      fmt::format("this node has no such backup: it was not read for {} ms, the node has restarted, or {}",
                   parts_.idle_us / 1000,
                   parts_.tenants.placed() ? "the replica has moved" : "a load balancer chose another node")};
 }

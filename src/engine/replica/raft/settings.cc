@@ -19,10 +19,11 @@ std::optional<Peer> parse_peer(const std::string& item) {
 }
 
 void read_peer_list(config::Reader& in, RaftSettings& out) {
-  const auto& setting = in.text("QUEEN_RAFT_PEERS",
-                                "The voters of a new cluster, as id=raft_host:port/http_host:port,... and "
-                                "the same on every node. After the first start it only supplies this node's "
-                                "addresses. If unset, the node is the only voter and has no peer port.");
+  const auto& setting =
+      in.common().text("QUEEN_RAFT_PEERS",
+                       "The voters of a new cluster, as id=raft_host:port/http_host:port,... and "
+                       "the same on every node. After the first start it only supplies this node's "
+                       "addresses. If unset, the node is the only voter and has no peer port.");
 
   for (const std::string& item : config::list_items(setting.value)) {
     auto parsed = parse_peer(item);
@@ -47,9 +48,9 @@ void read_peer_list(config::Reader& in, RaftSettings& out) {
 }  // namespace
 
 NodeId read_node_id(config::Reader& in, std::string_view host_name) {
-  const auto& setting =
-      in.text("QUEEN_RAFT_NODE_ID",
-              "Node id: a positive integer, or ordinal to use the trailing number of HOSTNAME plus 1.", "1");
+  const auto& setting = in.common().text(
+      "QUEEN_RAFT_NODE_ID",
+      "Node id: a positive integer, or ordinal to use the trailing number of HOSTNAME plus 1.", "1");
   if (const auto id = config::parse_number(setting.value, 1, kNodeIdMax)) return NodeId{*id};
   host_name.remove_prefix(host_name.find_last_not_of("0123456789") + 1);
   const auto ordinal = config::parse_number(host_name, 0, kNodeIdMax - 1);

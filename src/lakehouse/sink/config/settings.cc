@@ -216,10 +216,10 @@ void add_aws_defaults(Reader& in, UnitSettings& unit) {
 // Returns the defaults that QUEEN_LAKE_DIR sets for the default tenant's sink. They never apply to a sink
 // that a tenant configures with its own settings document.
 UnitSettings read_lake_defaults(Reader& in) {
-  const Setting& setting =
-      in.text("QUEEN_LAKE_DIR",
-              "Mirrors every queue into Iceberg tables in s3://BUCKET/PREFIX, with the AWS variables "
-              "and credentials, or on a single node in a directory.");
+  const Setting& setting = in.common().text(
+      "QUEEN_LAKE_DIR",
+      "Mirrors every queue into Iceberg tables in s3://BUCKET/PREFIX, with the AWS variables "
+      "and credentials, or on a single node in a directory.");
   UnitSettings unit;
   if (!setting.is_set()) return unit;
 

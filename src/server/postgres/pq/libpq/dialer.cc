@@ -190,7 +190,9 @@ class LoginAttempt {
 
     if (PQconnectionNeedsPassword(login.handle.get()) != 0)
       return {.code = Code::authentication,
-              .message = "the server asks for a password; set connection.password"};
+              .message =
+                  "the server asks for a password; set connection.password, or give queenctl "
+                  "PGPASSWORD or --password-file"};
 
     ConnectorError error = cannot_connect(presentable(PQerrorMessage(login.handle.get()), password));
     if (guard.is_authenticating()) error.code = Code::authentication;
