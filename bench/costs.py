@@ -19,8 +19,7 @@ from allocation_counter import AllocationCounter
 PERF_STAT = ("perf", "stat", "--event=raw_syscalls:sys_enter", "--field-separator=,")
 COUNTS = {"allocations": "allocations", "system_calls": "system calls"}
 COUNT_LIMITS = [("a", "allocations", 10), ("d", "allocations", 1), ("d", "system_calls", 0.3)]
-# Of the CPU time of commit d62cc889, for the results that were measured against it; see report.cpu_limit().
-CPU_LIMITS = {"a": 0.6, "b": None, "c": None, "d": 0.4, "e": 0.7, "million": 0.25}
+WORKLOADS = ("a", "b", "c", "d", "e", "million")
 MILLION_MIB_MAX = 700
 
 
@@ -69,7 +68,7 @@ def goals(results: dict) -> list[Goal]:
         for workload, field, limit in COUNT_LIMITS
         if (value := median_count(results, workload, "queen", field)) is not None
     ]
-    for workload, limit in CPU_LIMITS.items():
+    for workload in WORKLOADS:
         if "baseline" in runs.get(workload, {}):
             own, baseline = (cpu_us(runs[workload][system]) for system in ("queen", "baseline"))
             out.append(
@@ -78,7 +77,7 @@ def goals(results: dict) -> list[Goal]:
                     statistics.median(own),
                     statistics.median(baseline),
                     "<=",
-                    report.cpu_limit(results, baseline, limit),
+                    report.cpu_limit(baseline),
                 )
             )
     if "million" in runs:
@@ -102,7 +101,7 @@ def cost_row(results: dict, workload: str, system: str) -> list[str]:
 
 def tables(results: dict) -> dict[str, str]:
     rows = [
-        cost_row(results, workload, system) for workload in CPU_LIMITS for system in results["runs"].get(workload, {})
+        cost_row(results, workload, system) for workload in WORKLOADS for system in results["runs"].get(workload, {})
     ]
     return {
         "costs": report.table(

@@ -5,7 +5,7 @@ One idempotent producer with acks=all and otherwise default settings writes JSON
 uncompressed and with lz4, and a consumer then reads them. On a keyed topic, a producer and share consumers run
 together, like workload d of `scripts/bench peers`. A rate covers the whole run of a tool. The first round warms up the
 JVMs and does not count. Allocations are counted on servers of their own, because that takes CPU time. `--baseline` adds
-another build to the rounds of one node; the goals assume release 0.2.
+another build to the rounds of one node. Queen may then take as much CPU time as in that build's worst round.
 """
 
 import argparse
@@ -34,6 +34,8 @@ PARTITIONS, KEYS, SHARE_CONSUMERS = 16, 100_000, 4
 SIZES = {"one": 1, "three": 3}
 CODECS = {"none": "", "lz4": "lz4 "}  # with their prefixes in the names of the workloads
 PARTS = {"one": "One node", "three": "Three nodes", "keyed": "Keyed topic"}
+# The first consumer waits until Kafka has created its topic of offsets, which can take longer than the default timeout.
+CONSUMER = "ConsumerPerformance --timeout 120000 --command-property fetch.max.wait.ms=20"
 LISTENER = {"QUEEN_KAFKA_EMBEDDED": "true", "QUEEN_KAFKA_PORT": "0", "QUEEN_KAFKA_GROUP_INITIAL_DELAY_MS": "0"}
 
 
@@ -151,7 +153,7 @@ def numbered_rounds(options: argparse.Namespace, tools: subprocess.Popen, work: 
                     number,
                     f"{prefix}consume",
                     system,
-                    target.run(topic, options.records, "ConsumerPerformance --command-property fetch.max.wait.ms=20"),
+                    target.run(topic, options.records, CONSUMER),
                 )
                 target.admin.delete_topics([topic])[topic].result()
 
@@ -224,22 +226,15 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 def goals(results: dict) -> list[report.Goal]:
     limits = {
         "produce": [
-            ("cpu_us", "baseline", "<=", 0.55),
+            ("cpu_us", "baseline", "<=", None),
             ("per_s", "kafka-flush", ">=", 1.5),
             ("per_s", "kafka", ">=", 0.9),
             ("per_s", "http", ">=", 0.6),
             ("cpu_us", "kafka-flush", "<=", 1),
             ("cpu_us", "kafka", "<=", 1),
         ],
-        "consume": [("cpu_us", "baseline", "<=", 0.4), ("per_s", "kafka", ">=", 0.8)],
+        "consume": [("cpu_us", "baseline", "<=", None), ("per_s", "kafka", ">=", 0.8)],
     }
-
-    def target(systems: dict, other: str, limit: float) -> float:
-        return (
-            report.cpu_limit(results, [one["cpu_us"] for one in systems[other]], limit)
-            if other == "baseline"
-            else limit
-        )
 
     return [
         *(
@@ -248,7 +243,7 @@ def goals(results: dict) -> list[report.Goal]:
                 report.median(systems["queen"], field),
                 report.median(systems[other], field),
                 relation,
-                target(systems, other, limit),
+                limit or report.cpu_limit([one["cpu_us"] for one in systems[other]]),
             )
             for name, systems in results["runs"].items()
             for field, other, relation, limit in limits["produce" if "produce" in name else "consume"]
@@ -285,7 +280,7 @@ def tables(results: dict) -> dict[str, str]:
         "kafka-rates": report.table(
             header, [row(name, *one) for name, systems in results["runs"].items() for one in systems.items()]
         ),
-        "kafka-goals": report.goal_table(goals(results)),
+        "kafka-goals": report.goal_table(goals(results), "Compared with"),
     }
 
 

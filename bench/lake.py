@@ -17,7 +17,6 @@ ends when its commit is seen, which is polled every 0.1 s.
 
 import argparse
 import contextlib
-import dataclasses
 import json
 import pathlib
 import sys
@@ -36,16 +35,10 @@ from lake_report import tables
 CASES = {
     "connect-1": Case(connect=True, keyed=False, tasks=1),
     "connect-2": Case(connect=True, keyed=False, tasks=2),
-    "connect-backlog": Case("backlog", connect=True, keyed=False, backlog=True),
-    "connect-minio": Case("MinIO", connect=True, keyed=False, minio=True),
     "numbered": Case(keyed=False),
     "automatic": Case("automatic columns", keyed=False, automatic=True),
     "keyed": Case(),
     "million": Case(customers_factor=10),
-    "backlog": Case("backlog", backlog=True),
-    "minio": Case("MinIO", minio=True),
-    "http": Case("HTTP", http=True),
-    "typed": Case("typed columns", typed=True),
     "paired-keyed": Case(paired=True),
     "paired-paced": Case("2,000 a second", paired=True, rate=2000),
     "paired-backlog": Case("backlog", paired=True, backlog=True),
@@ -59,16 +52,10 @@ GROUPS = {
 }
 
 
-def send(pipeline: Queen | Connect, case: Case, orders: Orders, ids: range) -> list[Sent]:
-    if case.http:
-        return lake_orders.push(pipeline.server, orders, ids)
-    return lake_orders.produce(pipeline.address, orders, ids, case.rate, case.others)
-
-
-def warm_up(pipeline: Queen | Connect, case: Case, orders: Orders, count: int) -> None:
+def warm_up(pipeline: Queen | Connect, orders: Orders, count: int) -> None:
     """Creates every partition and the table, at the full rate."""
     with pipeline.table.watched(count):
-        send(pipeline, dataclasses.replace(case, rate=None, others=0), orders, range(count))
+        lake_orders.produce(pipeline.address, orders, range(count))
 
 
 def peak_mib(pipeline: Queen | Connect) -> float:
@@ -84,7 +71,7 @@ def run_round(pipeline: Queen | Connect, case: Case, orders: Orders, ids: range)
     cpu_before, client_before = pipeline.cpu_seconds(), time.process_time()
 
     with pipeline.table.watched(ids.stop):
-        sent = send(pipeline, case, orders, ids)
+        sent = lake_orders.produce(pipeline.address, orders, ids, case.rate, case.others)
         produced, peak_while_producing = time.monotonic(), peak_mib(pipeline)
         if case.backlog:
             pipeline.set_mirroring(True)
@@ -131,7 +118,7 @@ def run_case(options: argparse.Namespace, work: pathlib.Path, name: str, case: C
     with contextlib.ExitStack() as stack:
         pipelines = start_pipelines(stack, options, work, case)
         for pipeline in pipelines.values():
-            warm_up(pipeline, case, orders, warm_up_count)
+            warm_up(pipeline, orders, warm_up_count)
 
         # The builds take turns, and the other one goes first in the next round.
         rounds = {system: [] for system in pipelines}
@@ -144,7 +131,7 @@ def run_case(options: argparse.Namespace, work: pathlib.Path, name: str, case: C
         # Each table is checked once. What is measured on the whole table is added to each of its rounds.
         runs = {}
         for system, pipeline in pipelines.items():
-            contents = lake_table.Contents(pipeline.table, pipeline.fields, work)
+            contents = lake_table.Contents(pipeline.table, pipeline.fields)
             commit_times = contents.commit_times(count)
             if case.keyed:
                 contents.check_partitions(partitions)
@@ -176,10 +163,6 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
 
     for name in options.only:
         case, started = CASES[name], time.monotonic()
-        if case.connect and not case.tasks:
-            better = lake_report.better_connect(cases)
-            case = dataclasses.replace(case, tasks=cases[better]["tasks"] if better else 2)
-
         if case.automatic:
             check_same_size(options, cases)
 

@@ -1,6 +1,5 @@
-"""The orders of `scripts/bench lake`, and the producers that send them."""
+"""The orders of `scripts/bench lake`, and the producer that sends them."""
 
-import concurrent.futures
 import dataclasses
 import itertools
 import pathlib
@@ -10,12 +9,10 @@ import time
 from confluent_kafka import Producer
 
 import servers
-import sink_support
 
 QUEUE, OTHER_QUEUE = "orders", "other"
 CACHE = servers.ROOT / "build/bench-orders"
-BATCH = 1000  # orders in an HTTP push, and for each recorded time of sending
-HTTP_CONNECTIONS = 4
+BATCH = 1000  # orders for each recorded time of sending
 PACED_BATCHES_PER_SECOND = 100
 STATUSES = ("new", "paid", "shipped", "returned")
 ORDER = (
@@ -139,17 +136,3 @@ def produce(address: str, orders: Orders, ids: range, rate: int | None = None, o
     if unsent or errors:
         raise SystemExit(f"the producer has {unsent} unsent records and {len(errors)} errors: {errors[:1]}")
     return sent
-
-
-def push(server: servers.Server, orders: Orders, ids: range) -> list[Sent]:
-    """Sends orders over HTTP, each to the partition of its customer, as fast as the broker accepts them."""
-    item = b'{"queue":"' + QUEUE.encode() + b'","partition":"%b","payload":%b}'
-
-    def push_batch(batch: range) -> Sent:
-        items = b",".join(item % (orders.customers[order_id], orders.payloads[order_id]) for order_id in batch)
-        sent = Sent(batch, time.monotonic())
-        sink_support.call(server, "/api/v1/push", b'{"items":[%b]}' % items)
-        return sent
-
-    with concurrent.futures.ThreadPoolExecutor(HTTP_CONNECTIONS) as pool:
-        return list(pool.map(push_batch, batches(ids, BATCH)))

@@ -1,13 +1,12 @@
 """The two ways from a producer to an Iceberg table that `scripts/bench lake` measures: Queen, and Kafka with Connect.
 
-Both classes have the same methods, and stop their servers when the ExitStack that they were given is closed.
+Both classes stop their servers when the ExitStack that they were given is closed.
 """
 
 import collections
 import contextlib
 import dataclasses
 import pathlib
-import urllib.request
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
@@ -15,7 +14,6 @@ import apache_kafka
 import lake_table
 import large_queue
 import servers
-import sink_support
 from lake_orders import OTHER_QUEUE, QUEUE
 
 WINDOW_SECONDS = 5
@@ -23,17 +21,6 @@ NUMBERED_PARTITIONS = 16
 DEFAULT_TENANT = "00000000-0000-0000-0000-000000000001"
 # The prefixes of the names of the sink's threads: its own and its builders, and those that read the log for it.
 SINK_THREADS = ("queen-s3", "queen-feed")
-TYPED_COLUMNS = {
-    "/order_id": "long",
-    "/customer": "string",
-    "/status": "string",
-    "/total": "double",
-    "/currency": "string",
-    "/created_ms": "long",
-    "/gift": "boolean",
-    "/address/city": "string",
-    "/address/zip": "string",
-}
 CONNECT_JARS = servers.ROOT / ".toolchain/iceberg-connect"
 JAVA = ["java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp", str(CONNECT_JARS / "*")]
 
@@ -45,15 +32,12 @@ class Case:
 
     variation: str = ""  # for the tables: how it differs from the defaults, apart from its partitions and tasks
     connect: bool = False  # Kafka with Connect instead of Queen
-    tasks: int | None = None  # of Connect; None for the number that took less CPU time in the cases with one and two
+    tasks: int | None = None  # of Connect
     paired: bool = False  # also measure the baseline
     keyed: bool = True  # False for NUMBERED_PARTITIONS partitions
     customers_factor: float = 1  # of --customers
-    http: bool = False
     rate: int | None = None  # orders a second
-    backlog: bool = False  # the sink runs only after the producer is done
-    minio: bool = False
-    typed: bool = False  # Queen writes TYPED_COLUMNS beside the payload
+    backlog: bool = False  # Queen's sink runs only after the producer is done
     automatic: bool = False  # Queen makes a column for each field
     others: int = 0  # for each order, the records of another queue in the same log, which is not mirrored
 
@@ -64,21 +48,13 @@ def create_topics(address: str, *topics: NewTopic) -> None:
         created.result(120)
 
 
-def fields_of(case: Case) -> dict[str, str]:
-    """How to read the fields of an order from Queen's table."""
-    if case.automatic:
-        return lake_table.NESTED_FIELDS
-    return lake_table.TYPED_FIELDS if case.typed else lake_table.PAYLOAD_FIELDS
-
-
 class Queen:
-    """One node with the defaults of `--lake DIRECTORY`, also on MinIO. Maintenance is off, as Connect has none, and
-    columns are automatic only if the case says so."""
+    """One node with the defaults of `--lake DIRECTORY`. Maintenance is off, as Connect has none, and columns are
+    automatic only if the case says so."""
 
     def __init__(self, stack: contextlib.ExitStack, work: pathlib.Path, case: Case, binary: pathlib.Path):
         self.work, self.binary = work, binary
-        self.fields = fields_of(case)
-        store = stack.enter_context(contextlib.closing(sink_support.Store("minio"))) if case.minio else None
+        self.fields = lake_table.NESTED_FIELDS if case.automatic else lake_table.PAYLOAD_FIELDS
 
         kafka_port = servers.free_port()
         self.address = f"127.0.0.1:{kafka_port}"
@@ -88,9 +64,8 @@ class Queen:
             "QUEEN_QLOG_SHARDS": "1" if case.others else "0",
         }
 
-        lake = f"{lake_table.BUCKET_URL}queen" if store else str(work / "lake")
-        self.sink_settings = (store.settings("queen") if store else {}) | {
-            "QUEEN_LAKE_DIR": lake,
+        self.sink_settings = {
+            "QUEEN_LAKE_DIR": str(work / "lake"),
             "QUEEN_S3_QUEUES": QUEUE,
             "QUEEN_S3_MAINTENANCE": "false",
             "QUEEN_S3_COLUMNS": "auto" if case.automatic else "manual",  # release 0.2 warns of it, and ignores it
@@ -99,9 +74,8 @@ class Queen:
             "QUEEN_S3_SAFE_GUARD_MS": "0",
             "QUEEN_S3_LEASE_TTL_MS": "9000",
         }
-        root = lake if store else f"{lake}/queen"
         self.table = lake_table.Table(
-            f"{root}/_queen/tenant={DEFAULT_TENANT}/queue={QUEUE}/iceberg/metadata/{{}}.metadata.json", store
+            f"{work}/lake/queen/_queen/tenant={DEFAULT_TENANT}/queue={QUEUE}/iceberg/metadata/{{}}.metadata.json"
         )
 
         self.node = stack.enter_context(contextlib.ExitStack())
@@ -125,13 +99,6 @@ class Queen:
         if case.others:
             create_topics(self.address, NewTopic(OTHER_QUEUE, NUMBERED_PARTITIONS))
 
-        if case.typed:
-            columns = [
-                {"name": pointer.rpartition("/")[2], "pointer": pointer, "type": kind}
-                for pointer, kind in TYPED_COLUMNS.items()
-            ]
-            servers.call(self.server, f"/api/v1/lake/queues/{QUEUE}/columns", {"columns": columns}, "PUT")
-
     def set_mirroring(self, enabled: bool) -> None:
         """Restarts the node with or without its sink. Stopping and loading the store do not count as CPU time."""
         self.cpu_offset = collections.Counter(self.cpu_seconds())
@@ -153,17 +120,14 @@ class Queen:
 
 
 class Connect:
-    """One Kafka broker, and one standalone Connect worker with Iceberg's sink, which makes a column for each field.
-
-    The catalog is a directory also on MinIO, where the sink writes only its data files to the bucket."""
+    """One Kafka broker, and one standalone Connect worker with Iceberg's sink, which makes a column for each field."""
 
     fields = lake_table.NESTED_FIELDS
 
     def __init__(self, stack: contextlib.ExitStack, work: pathlib.Path, case: Case):
         if not CONNECT_JARS.exists():
             raise SystemExit("Kafka Connect is not installed; run scripts/setup bench --connect")
-        store = stack.enter_context(contextlib.closing(sink_support.Store("minio"))) if case.minio else None
-        self.table = lake_table.Table(f"{work}/lake/db/{QUEUE}/metadata/v{{}}.metadata.json", store)
+        self.table = lake_table.Table(f"{work}/lake/db/{QUEUE}/metadata/v{{}}.metadata.json")
 
         self.address, (broker,) = stack.enter_context(apache_kafka.cluster(work, 1, JAVA))
         self.broker = servers.Server(broker, 0, work)
@@ -172,7 +136,7 @@ class Connect:
         port = servers.free_port()
         files = {
             work / "worker.properties": self.worker_settings(work, port),
-            work / "sink.properties": self.sink_settings(work, case.tasks) | (bucket_settings(store) if store else {}),
+            work / "sink.properties": self.sink_settings(work, case.tasks),
         }
         for file, settings in files.items():
             file.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
@@ -209,17 +173,6 @@ class Connect:
             "iceberg.kafka.bootstrap.servers": self.address,
         }
 
-    def set_mirroring(self, enabled: bool) -> None:
-        """Pauses or resumes the connector. Its worker keeps running, and so keeps its compiled code."""
-        action, state = ("resume", "RUNNING") if enabled else ("pause", "PAUSED")
-        url = f"http://127.0.0.1:{self.worker.port}/connectors/lake/{action}"
-        urllib.request.urlopen(urllib.request.Request(url, method="PUT")).close()
-
-        def has_state() -> bool:
-            return all(task["state"] == state for task in servers.call(self.worker, "/connectors/lake/status")["tasks"])
-
-        sink_support.wait_for(f"the connector's state {state}", has_state, timeout=60)
-
     def processes(self) -> list[servers.Server]:
         return [self.broker, self.worker]
 
@@ -227,16 +180,3 @@ class Connect:
         """Of both processes, and of the worker."""
         worker_seconds = self.worker.cpu_seconds()
         return {"cpu": self.broker.cpu_seconds() + worker_seconds, "sink_cpu": worker_seconds}
-
-
-def bucket_settings(store: sink_support.Store) -> dict[str, str]:
-    """The settings with which Connect writes its data files to a bucket."""
-    return {
-        "iceberg.tables.auto-create-props.write.data.path": f"{lake_table.BUCKET_URL}connect",
-        "iceberg.catalog.io-impl": "org.apache.iceberg.io.ResolvingFileIO",
-        "iceberg.catalog.client.region": "us-east-1",
-        "iceberg.catalog.s3.endpoint": store.about["endpoint"],
-        "iceberg.catalog.s3.path-style-access": "true",
-        "iceberg.catalog.s3.access-key-id": store.about["accessKey"],
-        "iceberg.catalog.s3.secret-access-key": store.about["secretKey"],
-    }

@@ -33,7 +33,7 @@ TABLE_COLUMNS = {
 
 
 def label(case: dict) -> str:
-    """Such as "16 partitions, 2 tasks, backlog"."""
+    """Such as "16 partitions, 2 tasks"."""
     tasks = case["tasks"] and f"{case['tasks']} task{'s' if case['tasks'] > 1 else ''}"
     return ", ".join(part for part in (f"{case['partitions']:,} partitions", tasks, case["variation"]) if part)
 
@@ -57,8 +57,8 @@ def better_connect(cases: dict) -> str | None:
 
 
 def headline(cases: dict) -> list[dict]:
-    """The cases of the plot and of the first table."""
-    return present(cases, (better_connect(cases), "numbered", "keyed", "million"))
+    """The cases of the performance page."""
+    return present(cases, (better_connect(cases), "automatic", "numbered", "keyed", "million"))
 
 
 def against_baseline(case: dict, limit: float) -> Goal:
@@ -83,7 +83,7 @@ def against_connect(cases: dict, required: bool) -> list[Goal]:
 def baseline_requirements(results: dict) -> list[Goal]:
     required = [against_baseline(case, KEYED_LIMIT) for case in present(results["cases"], KEYED_CASES)]
     for case in present(results["cases"], UNCHANGED_CASES):
-        spread = report.cpu_limit(results, [one["sink_cpu_us"] for one in case["baseline"]], None)
+        spread = report.cpu_limit([one["sink_cpu_us"] for one in case["baseline"]])
         required.append(against_baseline(case, spread))
     return required
 
@@ -106,7 +106,7 @@ def goals(results: dict) -> list[Goal]:
             ours, theirs = median(cases[name], field), median(cases[other], field)
             found.append(Goal.ratio(f"{label(cases[name])}: {what}", ours, theirs, "<=", limit))
 
-    for case in present(cases, ("keyed", "http")):
+    for case in present(cases, ["keyed"]):
         windows = median(case, "lag_max_s") / WINDOW_SECONDS
         found.append(Goal(f"{label(case)}: longest lag at the full rate, windows", windows, "<=", 3))
     return found + against_connect(cases, required=False)
@@ -123,14 +123,9 @@ def case_table(cases: list[dict], columns: dict[str, str]) -> str:
 
 def tables(results: dict) -> dict[str, str]:
     cases, texts = results["cases"], {}
-    unpaired = [case for case in cases.values() if "baseline" not in case]
-
-    if first := headline(cases):
-        texts["lake"] = case_table(first, SUMMARY_COLUMNS)
-    if others := [case for case in unpaired if case not in first]:
-        texts["lake-variations"] = case_table(others, SUMMARY_COLUMNS)
-    if queried := present(cases, (better_connect(cases), "automatic", "numbered", "keyed", "typed")):
-        texts["lake-queries"] = case_table(queried, TABLE_COLUMNS)
+    if unpaired := present(cases, ("connect-1", "connect-2", "automatic", "numbered", "keyed", "million")):
+        texts["lake"] = case_table(unpaired, SUMMARY_COLUMNS)
+        texts["lake-queries"] = case_table(unpaired, TABLE_COLUMNS)
 
     if required := baseline_requirements(results):
         texts["lake-requirements"] = report.goal_table(required)

@@ -19,7 +19,6 @@ import sink_support
 from lake_orders import Orders, Sent
 
 POLL_SECONDS = 0.1
-BUCKET_URL = "s3://lake/"
 # Each query has a placeholder for the fields that it reads. Cents are summed, so the order of rows cannot matter.
 QUERIES = {
     "by_city": "SELECT {city}, sum(round({total} * 100)::BIGINT) FROM {table} GROUP BY 1 ORDER BY 1",
@@ -27,8 +26,7 @@ QUERIES = {
         "SELECT item.sku, sum(item.quantity) FROM (SELECT unnest({items}) AS item FROM {table}) GROUP BY 1 ORDER BY 1"
     ),
 }
-# How to read the fields from a column for each, from the JSON payload, and from the scalar columns of the case
-# typed.
+# How to read the fields from a column for each, and from the JSON payload.
 NESTED_FIELDS = {"order_id": "order_id", "city": "address.city", "total": "total", "items": "items"}
 PAYLOAD_FIELDS = {
     "order_id": "(payload->>'order_id')::BIGINT",
@@ -36,7 +34,6 @@ PAYLOAD_FIELDS = {
     "total": "(payload->>'total')::DOUBLE",
     "items": """from_json(payload->'items', '[{"sku": "VARCHAR", "quantity": "BIGINT"}]')""",
 }
-TYPED_FIELDS = PAYLOAD_FIELDS | {"order_id": "order_id", "city": "city", "total": "total"}
 # The automatic columns of the orders, with their types in DuckDB.
 ORDER_COLUMNS = {
     "order_id": "BIGINT",
@@ -51,34 +48,30 @@ ORDER_COLUMNS = {
 }
 
 
+def read_if_present(path: str) -> bytes:
+    with contextlib.suppress(FileNotFoundError):
+        return pathlib.Path(path).read_bytes()
+    return b""
+
+
 class Table:
     """A table that is being written. One thread polls it inside `watched()`, and the others only read the results."""
 
-    def __init__(self, metadata_pattern: str, store: sink_support.Store | None):
-        """`metadata_pattern` is the path or URL of a metadata file, with `{}` in place of the version hint."""
-        self.metadata_pattern, self.store = metadata_pattern, store
+    def __init__(self, metadata_pattern: str):
+        """`metadata_pattern` is the path of a metadata file, with `{}` in place of the version hint."""
+        self.metadata_pattern = metadata_pattern
         self.metadata_file = None
         self.rows = 0
         self.commit_times: dict[int, float] = {}  # by snapshot: the time of time.monotonic() when it was first seen
 
-    def read(self, location: str) -> bytes:
-        """Returns no bytes if the file does not exist."""
-        if location.startswith(BUCKET_URL):
-            with contextlib.suppress(self.store.client.exceptions.NoSuchKey):
-                return self.store.client.get_object(Bucket="lake", Key=location.removeprefix(BUCKET_URL))["Body"].read()
-        else:
-            with contextlib.suppress(FileNotFoundError):
-                return pathlib.Path(location).read_bytes()
-        return b""
-
     def poll(self) -> None:
         folder = self.metadata_pattern.rpartition("/")[0]
-        hint = self.read(f"{folder}/version-hint.text").decode().strip()
+        hint = read_if_present(f"{folder}/version-hint.text").decode().strip()
         metadata_file = self.metadata_pattern.format(hint)
         if not hint or metadata_file == self.metadata_file:
             return
 
-        content = self.read(metadata_file)
+        content = read_if_present(metadata_file)
         metadata = json.loads(gzip.decompress(content) if hint.endswith(".gz") else content)
         snapshots = {snapshot["snapshot-id"]: snapshot for snapshot in metadata["snapshots"]}
         for snapshot_id in snapshots:
@@ -107,35 +100,21 @@ class Table:
             finally:
                 stop.set()
 
-    def data_files(self, downloads: pathlib.Path) -> dict[str, float]:
-        """Returns the local path and the commit time of each file. Files in a bucket are copied to `downloads`."""
-        properties = {}
-        if self.store:
-            properties = {
-                "s3.endpoint": self.store.about["endpoint"],
-                "s3.region": "us-east-1",
-                "s3.access-key-id": self.store.about["accessKey"],
-                "s3.secret-access-key": self.store.about["secretKey"],
-            }
-        table = StaticTable.from_metadata(self.metadata_file, properties)
-
-        files = {}
-        for manifest in table.current_snapshot().manifests(table.io):
-            for entry in manifest.fetch_manifest_entry(table.io):
-                path = entry.data_file.file_path.removeprefix("file:")
-                if path.startswith(BUCKET_URL):
-                    copy = downloads / f"{len(files)}.parquet"
-                    copy.write_bytes(self.read(path))
-                    path = str(copy)
-                files[path] = self.commit_times[entry.snapshot_id]
-        return files
+    def data_files(self) -> dict[str, float]:
+        """Returns the path and the commit time of each file."""
+        table = StaticTable.from_metadata(self.metadata_file)
+        return {
+            entry.data_file.file_path.removeprefix("file:"): self.commit_times[entry.snapshot_id]
+            for manifest in table.current_snapshot().manifests(table.io)
+            for entry in manifest.fetch_manifest_entry(table.io)
+        }
 
 
 class Contents:
     """The rows of a table that is no longer written, in DuckDB with one thread."""
 
-    def __init__(self, table: Table, fields: dict[str, str], downloads: pathlib.Path):
-        self.fields, self.files = fields, table.data_files(downloads)
+    def __init__(self, table: Table, fields: dict[str, str]):
+        self.fields, self.files = fields, table.data_files()
         self.database = duckdb.connect(config={"threads": 1})
         self.database.execute("SET enable_progress_bar = false")
         self.view(list(self.files)).create_view("lake")

@@ -1,5 +1,5 @@
-"""`scripts/bench peers`: Queen against Redis Streams and Kafka on this machine.
-docs/performance.md describes the method.
+"""`scripts/bench peers`: Queen against Redis Streams, NATS JetStream, Kafka and three nodes of Queen on this machine.
+bench/README.md describes the method.
 
 Each round runs every workload on every system. A figure is the median of the rounds, and a ratio is a ratio of medians.
 The goals for CPU time assume that --baseline is release 0.2, which `scripts/build baseline` builds.
@@ -18,9 +18,11 @@ from collections.abc import Callable
 
 import apache_kafka
 import costs
+import nats_jetstream
 import report
 import servers
 import state
+from cluster import Cluster
 from report import Goal
 
 # Options of message_load. Payloads have 256 bytes, and a pop asks for 100 messages.
@@ -34,12 +36,13 @@ WORKLOADS = {
 }
 MILLION = {**WORKLOADS["d"], "partitions": 1_000_000}  # runs on Queen only
 KAFKA_WORKLOADS = ("b", "d")
+CLUSTER_WORKLOADS = ("c", "d")
 # Compared with Queen's own pushes: the options of state_load, and those of the baseline.
 STATE_WORKLOADS = {
     "kv": ({"keys": 100_000}, {"connections": 16, "batch": 100}),
     "transactions": ({"connections": 64, "count": 5000}, {"connections": 64, "batch": 1}),
 }
-PEERS = ("redis", "kafka-flush", "kafka")
+PEERS = ("redis", "nats", "kafka-flush", "kafka", "cluster")
 # Workload, description, field, divisor, relation, limit of the ratio.
 TARGETS = [
     ("a", "a: single pushes, messages/s", "messages_per_s", 1, ">=", 1),
@@ -94,6 +97,44 @@ def new_server(options: argparse.Namespace, work: pathlib.Path, system: str, **q
 def on_new_server(options: argparse.Namespace, work: pathlib.Path, system: str, workload: str) -> dict:
     with new_server(options, work, system) as server:
         return load(server, system, warm_up=options.warm_up, seconds=options.seconds, **WORKLOADS[workload])
+
+
+def on_new_nats(options: argparse.Namespace, work: pathlib.Path, workload: str, streams: int) -> dict:
+    with tempfile.TemporaryDirectory(dir=work) as directory, nats_jetstream.server(pathlib.Path(directory)) as server:
+        timing = {"warm_up": options.warm_up, "seconds": options.seconds}
+        result = nats_jetstream.load(server, streams=streams, window=WINDOW, **timing, **WORKLOADS[workload])
+    return {"streams": streams, **result}
+
+
+def better_nats_streams(options: argparse.Namespace, work: pathlib.Path, workload: str) -> int:
+    """Tries one stream, and one for each consumer or, without consumers, each partition. Many streams sync in parallel,
+    but they split a batch that is spread over the partitions."""
+    many = WORKLOADS[workload]["consumers"] or WORKLOADS[workload]["partitions"]
+    trials = [on_new_nats(options, work, workload, streams) for streams in (1, many)]
+    print(f"trials {workload} nats: {trials}", flush=True)
+
+    if "rate" in WORKLOADS[workload]:
+        return min(trials, key=lambda trial: trial["delivery_p50_us"])["streams"]
+    return max(trials, key=lambda trial: trial["messages_per_s"])["streams"]
+
+
+def on_new_cluster(options: argparse.Namespace, work: pathlib.Path, workload: str) -> dict:
+    """The load goes to the leader. `cpu_us` and `server_cores` are those of all three nodes."""
+    with tempfile.TemporaryDirectory(dir=work) as directory, Cluster(pathlib.Path(directory)) as cluster:
+        leader, _ = cluster.roles()
+        run = functools.partial(load, cluster.nodes[leader], "queen", warm_up=0, **WORKLOADS[workload])
+        if options.warm_up:
+            run(seconds=options.warm_up)
+
+        before = {number: node.cpu_seconds() for number, node in cluster.nodes.items()}
+        result = run(seconds=options.seconds)
+        used = {number: node.cpu_seconds() - before[number] for number, node in cluster.nodes.items()}
+
+    return result | {
+        "cpu_us": round(1e6 * sum(used.values()) / result["pushed"], 2),
+        "leader_cpu_us": round(1e6 * used[leader] / result["pushed"], 2),
+        "server_cores": round(sum(used.values()) / result["pushed"] * result["messages_per_s"], 3),
+    }
 
 
 def count_on_new_server(
@@ -151,9 +192,14 @@ def measurements_of(
         }
     out = {}
     for system in (*builds(options), *options.peers):
-        if not system.startswith("kafka"):
+        if system in ("queen", "baseline", "redis"):
             out[system] = functools.partial(on_new_server, options, work, system, workload)
-        elif workload in KAFKA_WORKLOADS:
+        elif system == "nats":
+            streams = better_nats_streams(options, work, workload)
+            out[system] = functools.partial(on_new_nats, options, work, workload, streams)
+        elif system == "cluster" and workload in CLUSTER_WORKLOADS:
+            out[system] = functools.partial(on_new_cluster, options, work, workload)
+        elif system.startswith("kafka") and workload in KAFKA_WORKLOADS:
             out[system] = functools.partial(
                 client.load,
                 workload,

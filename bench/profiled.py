@@ -52,7 +52,7 @@ def main() -> int:
     )
     arguments.add_argument("--rounds", type=int, default=9)
     arguments.add_argument("--seconds", type=float, default=3, help="of each measurement")
-    arguments.set_defaults(queen=servers.ROOT / "build/profiled/queen", warm_up=1)
+    arguments.set_defaults(queen=servers.PACKAGED, warm_up=1)
     return report.run(arguments.parse_args(), measure, tables, goals)
 
 

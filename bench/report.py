@@ -3,6 +3,7 @@
 import argparse
 import dataclasses
 import datetime
+import hashlib
 import json
 import os
 import pathlib
@@ -18,6 +19,7 @@ NAMES = {
     "queen": "Queen",
     "cluster": "Queen, three nodes",
     "redis": "Redis",
+    "nats": "NATS",
     "kafka-flush": "Kafka, flush.messages=1",
     "kafka": "Kafka, no flush",
     "connect": "Kafka with Connect",
@@ -63,6 +65,10 @@ def number(value: float) -> str:
 
 def number_range(values: list[float]) -> str:
     return f"{number(min(values))} to {number(max(values))}"
+
+
+def rate_with_cpu(per_second: float, cpu_us: float | None) -> str:
+    return number(per_second) + ("" if cpu_us is None else f" ({number(cpu_us)})")
 
 
 def table(header: list[str], rows: list[list[str]]) -> str:
@@ -126,19 +132,21 @@ def describe_machine(work: pathlib.Path) -> dict:
     }
 
 
+def describe_build(binary: pathlib.Path) -> dict:
+    with binary.open("rb") as file:
+        digest = hashlib.file_digest(file, "sha256").hexdigest()
+    version = subprocess.check_output([binary, "--version"], text=True).strip()
+    return {"version": version, "sha256": digest, "packaged": binary == servers.PACKAGED.resolve()}
+
+
 def stolen_seconds() -> float:
     """Time that the hypervisor has withheld from a core, averaged over the cores: `steal` in proc_stat(5)."""
     ticks = int(pathlib.Path("/proc/stat").read_text().split()[8])
     return ticks / os.sysconf("SC_CLK_TCK") / os.cpu_count()
 
 
-def cpu_limit(results: dict, baseline_cpu_us: list[float], earlier_limit: float | None) -> float:
-    """The share of the baseline's CPU time that a build may take: that of the baseline's worst round.
-
-    Results without a baseline's version were measured against a build before release 0.2, and keep the
-    limit that they had."""
-    if earlier_limit and "baseline_version" not in results:
-        return earlier_limit
+def cpu_limit(baseline_cpu_us: list[float]) -> float:
+    """The share of the baseline's CPU time that a build may take: that of the baseline's worst round."""
     return round(max(baseline_cpu_us) / statistics.median(baseline_cpu_us), 2)
 
 
@@ -150,7 +158,8 @@ def run(options: argparse.Namespace, measure: Callable, tables: Callable, goals:
     }
     started, stolen = time.monotonic(), stolen_seconds()
     with servers.work_directory() as work:
-        results = {"machine": describe_machine(work), "options": settings, **measure(options, work)}
+        results = {"machine": describe_machine(work), "build": describe_build(options.queen.resolve())}
+        results |= {"options": settings, **measure(options, work)}
     if baseline := getattr(options, "baseline", None):
         results["baseline_version"] = subprocess.check_output([baseline, "--version"], text=True).strip()
     steal = results["machine"]["steal"] = round((stolen_seconds() - stolen) / (time.monotonic() - started), 3)

@@ -1,4 +1,4 @@
-"""`scripts/bench scaling`: workload e at increasing rates, and workload d over 1 to 1,000,000 partitions.
+"""`scripts/bench scaling`: workload d over 1 to 1,000,000 partitions.
 
 The systems are one node, three nodes on this machine and Redis Streams. Each point is one measurement on a new server.
 Every partition is created and consumed once before workload d is measured. The goal for the rate has its
@@ -20,7 +20,6 @@ from cluster import Cluster
 from report import Goal
 
 SYSTEMS = ("queen", "cluster", "redis")
-RATES = (500, 1000, 2000, 5000, 10_000, 20_000, 40_000, 80_000)
 PARTITIONS = (1, 10, 100, 1000, 10_000, 100_000, 1_000_000)
 REFERENCE_PARTITIONS = peers.WORKLOADS["d"]["partitions"]
 
@@ -32,29 +31,6 @@ def new_server(work: pathlib.Path, system: str):
     start = {"queen": servers.queen, "cluster": Cluster, "redis": servers.redis}[system]
     with tempfile.TemporaryDirectory(dir=work) as directory, start(pathlib.Path(directory)) as started:
         yield started.nodes[started.roles()[0]] if system == "cluster" else started
-
-
-def sustained(point: dict) -> bool:
-    return point["messages_per_s"] >= 0.95 * point["rate"]
-
-
-def latency_curves(options: argparse.Namespace, work: pathlib.Path) -> dict[str, list[dict]]:
-    """A curve ends with the first rate that its system does not sustain."""
-    curves = {system: [] for system in options.systems}
-    for rate in (rate for rate in RATES if rate <= options.max_rate):
-        for system, curve in curves.items():
-            if curve and not sustained(curve[-1]):
-                continue
-            with new_server(work, system) as server:
-                workload = {**peers.WORKLOADS["e"], "rate": rate}
-                curve.append(
-                    {
-                        "rate": rate,
-                        **peers.load(server, system, warm_up=options.warm_up, seconds=options.seconds, **workload),
-                    }
-                )
-            print(f"e {system}: {curve[-1]}", flush=True)
-    return curves
 
 
 def rate_over(options: argparse.Namespace, server: servers.Server, system: str, partitions: int) -> dict:
@@ -96,18 +72,14 @@ def largest_on_one_node(options: argparse.Namespace, work: pathlib.Path) -> dict
 
 
 def measure(options: argparse.Namespace, work: pathlib.Path) -> dict:
-    results = {"latency": latency_curves(options, work), "partitions": {system: [] for system in options.systems}}
+    results = {"partitions": {system: [] for system in options.systems}}
     for partitions in (count for count in PARTITIONS if count <= options.max_partitions):
         for system, curve in results["partitions"].items():
             # Creating the partitions is slow, so it is done once.
             if (system, partitions) == ("queen", options.max_partitions):
                 results["largest"] = largest_on_one_node(options, work)
-                curve.append(
-                    {
-                        "partitions": partitions,
-                        "messages_per_s": report.median(results["largest"]["rounds"], "messages_per_s"),
-                    }
-                )
+                rounds = sorted(results["largest"]["rounds"], key=lambda result: result["messages_per_s"])
+                curve.append(rounds[len(rounds) // 2])
             elif system != "redis" or partitions <= options.redis_max_partitions:
                 curve.append(partition_point(options, work, system, partitions))
     return results
@@ -124,37 +96,31 @@ def goals(results: dict) -> list[Goal]:
     ]
 
 
-def curve_table(title: str, curves: dict[str, list[dict]], x: str, cell) -> str:
-    cells = [{point[x]: cell(point) for point in curve} for curve in curves.values()]
+def rate_table(curves: dict[str, list[dict]]) -> str:
+    """CPU time is that of the process that takes the load, so it is left out for a cluster."""
+
+    def cell(system: str, point: dict) -> str:
+        cpu_us = None if system == "cluster" else 1e6 * point["server_cores"] / point["messages_per_s"]
+        return report.rate_with_cpu(point["messages_per_s"], cpu_us)
+
+    columns = [{point["partitions"]: cell(system, point) for point in curve} for system, curve in curves.items()]
     return report.table(
-        [title, *(report.NAMES[system] for system in curves)],
-        [[f"{value:,}", *(column.get(value, "") for column in cells)] for value in sorted(set().union(*cells))],
+        ["Partitions", *(report.NAMES[system] for system in curves)],
+        [[f"{count:,}", *(column.get(count, "") for column in columns)] for count in sorted(set().union(*columns))],
     )
-
-
-def latency_cell(point: dict) -> str:
-    if not sustained(point):
-        return f"only {report.number(point['messages_per_s'])}/s"
-    return " / ".join(report.number(point[field] / 1000) for field in ("delivery_p50_us", "delivery_p99_us"))
 
 
 def tables(results: dict) -> dict[str, str]:
     return {
-        "latency": curve_table("Offered messages/s", results["latency"], "rate", latency_cell),
-        "partitions": curve_table(
-            "Partitions", results["partitions"], "partitions", lambda point: report.number(point["messages_per_s"])
-        ),
-        "partition-goals": report.goal_table(goals(results)),
+        "partitions": rate_table(results["partitions"]),
+        "partition-goals": report.goal_table(goals(results), "Compared with"),
     }
 
 
 def main() -> int:
     arguments = report.parser(__doc__)
     arguments.add_argument("--systems", type=report.names_from(SYSTEMS), default=SYSTEMS, metavar=",".join(SYSTEMS))
-    arguments.add_argument("--max-rate", type=int, default=RATES[-1], help="0 skips workload e")
-    arguments.add_argument(
-        "--max-partitions", type=int, default=PARTITIONS[-1], choices=(0, *PARTITIONS), help="0 skips workload d"
-    )
+    arguments.add_argument("--max-partitions", type=int, default=PARTITIONS[-1], choices=PARTITIONS)
     arguments.add_argument(
         "--redis-max-partitions", type=int, default=100_000, help="a million takes minutes and about 6 GB of memory"
     )

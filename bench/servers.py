@@ -16,6 +16,7 @@ import urllib.request
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 BUILD = ROOT / "build/release"
+PACKAGED = ROOT / "build/profiled/queen"
 queen_binary = BUILD / "queen"  # --queen replaces it
 
 
@@ -26,8 +27,9 @@ def work_directory():
         yield pathlib.Path(name)
 
 
-def run_program(name: str, *arguments, wrapper=(), **options) -> dict:
-    """Runs a benchmark program, under the command `wrapper` if there is one, and returns the JSON that it prints."""
+def run_program(name: str | pathlib.Path, *arguments, wrapper=(), **options) -> dict:
+    """Runs a benchmark program, under the command `wrapper` if there is one, and returns the JSON that it prints.
+    `name` is that of a program of the release build, or an absolute path."""
     flags = [f"--{option.replace('_', '-')}={value}" for option, value in options.items()]
     done = subprocess.run([*wrapper, BUILD / name, *map(str, arguments), *flags], capture_output=True, text=True)
     if done.returncode != 0 or not done.stdout:  # perf hides the exit status

@@ -18,6 +18,15 @@ def test_every_benchmark_can_be_imported():
     assert result.returncode == 0, result.stderr
 
 
+@pytest.mark.parametrize("page", ["PERFORMANCE", "SIZING", "TARGETS"])
+def test_the_tables_of_a_page_are_those_of_the_result_files(page):
+    """If this fails, run scripts/bench page."""
+    script = f"from page_text import *; print({page}); print(regenerated({page}, read_results()), end='')"
+    output = subprocess.check_output([sys.executable, "-c", script], cwd=ROOT / "bench", text=True)
+    path, regenerated = output.split("\n", 1)
+    assert (ROOT / path).read_text() == regenerated
+
+
 @pytest.mark.full
 def test_the_training_of_the_profile_runs():
     require((ROOT / "build/release/message_load").exists(), "the load generator (scripts/build release message_load)")
