@@ -15,8 +15,8 @@ from login import PASSWORD, SESSION_SECRET
 from proxy import start_proxies
 
 LOAD_SECONDS = 66  # a little more than the width of the live chart
-README_IMAGE = ROOT / "docs/images/dashboard.png"
-README_IMAGE_BYTES_MAX = 200_000
+OVERVIEW_IMAGE = ROOT / "docs/images/dashboard.png"
+OVERVIEW_IMAGE_BYTES_MAX = 200_000
 # Queue: messages per second, partitions, and the share of them that each group consumes.
 LOAD = {
     "orders": (420, 64, {"fulfilment": 1, "analytics": 0.8}),
@@ -110,12 +110,12 @@ def main(directory: str | None = None) -> None:
         tab.button("Live").click()
         run_load(node, tenant)
         tab.page.mouse.move(0, 0)
-        tab.page.screenshot(path=README_IMAGE)
+        tab.page.screenshot(path=OVERVIEW_IMAGE)
         if directory:
             photograph_all(tab, Dashboard(browser, proxy.url("/")), pathlib.Path(directory))
 
-    if README_IMAGE.stat().st_size > README_IMAGE_BYTES_MAX:
-        sys.exit(f"{README_IMAGE} has more than {README_IMAGE_BYTES_MAX} bytes")
+    if OVERVIEW_IMAGE.stat().st_size > OVERVIEW_IMAGE_BYTES_MAX:
+        sys.exit(f"{OVERVIEW_IMAGE} has more than {OVERVIEW_IMAGE_BYTES_MAX} bytes")
 
 
 if __name__ == "__main__":
