@@ -8,7 +8,7 @@ from campaign.client import outcome_of
 from campaign.history import Op, Outcome, Violation
 from campaign.scenarios import SCENARIOS, SOAK, WORKLOADS
 from campaign.soak import check_level
-from campaign.workloads.base import PROGRESS_MIN, Message, Record
+from campaign.workloads.base import PROGRESS_MIN, Message, Record, rows_that_differ_from_their_payloads
 from campaign.workloads.kafka import value_of
 from campaign.workloads.paced import check_limits
 from replicas import differences
@@ -497,6 +497,22 @@ def test_a_resource_may_warm_up_and_have_peaks_but_not_keep_growing():
     for values in (range(100, 160), [100] * 40):
         with pytest.raises(Violation, match="not level"):
             check(values)
+
+
+@pytest.mark.parametrize(
+    "columns, is_valid",
+    [
+        ({"total": [9.5]}, True),
+        ({"total": [9]}, False),
+        ({}, False),
+        ({"total": [None], "total__double": [9.5]}, False),
+    ],
+)
+def test_automatic_columns_must_equal_the_payload(columns, is_valid):
+    import pyarrow
+
+    table = pyarrow.table({"partition": ["p0"], "offset": [0], "payload": ['{"total": 9.5}'], **columns})
+    assert (not rows_that_differ_from_their_payloads(table)) == is_valid
 
 
 def test_only_successes_after_the_first_fault_are_progress():

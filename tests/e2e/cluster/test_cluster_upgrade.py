@@ -1,11 +1,13 @@
-"""A cluster of the baseline version is upgraded node by node, under HTTP and Kafka load and with the sink on. What the
-old version wrote must then work with features that are turned on later."""
+"""A cluster of the baseline version is upgraded by the steps of docs/operations/install.md and cluster.md, under HTTP
+and Kafka load and with the sink on: a plain one node by node, and a placed one in a full stop. What the old version
+wrote must then work with the features of the new one."""
 
 import collections
 import concurrent.futures
 import contextlib
 import itertools
 import json
+import subprocess
 import threading
 import time
 
@@ -13,17 +15,22 @@ import pytest
 import requests
 
 import history
+from audited_table import AuditedTable
 from campaign.client import Client
 from campaign.history import successful
 from campaign.workloads.kafka_groups import KafkaGroups
+from ctl_runner import Ctl
 from eviction import metric
 from harness import BASELINE, BINARY, new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
 from ledger import Ledger
+from placed import PlacedCluster
+from postgres import CONNECTORS, Postgres, source_document, try_put_connector
 from queue_ops import configure
 from replicas import SHORT_HOLD, check_replicas_equal, write_until_purged
+from sources import Source, table
 from test_lake_verify import ctl as lake_ctl
 from waiting import wait_until
 
@@ -37,6 +44,7 @@ MAINTENANCE = {
     "QUEEN_S3_SNAPSHOT_DAYS": "0",
     "QUEEN_S3_DELETE_GRACE_MS": "15000",
 }
+HOLD_VERSION = {"QUEEN_RAFT_CLUSTER_VERSION_MS": "0"}
 
 
 class Load:
@@ -80,7 +88,9 @@ class Load:
             early = {record for op in polls if op.end < committed for record in op.result}
             assert early
             assert not [op for op in polls if op.start > upgrading and early.intersection(op.result)]
-        self.kafka.check_tables(DuckDb(self.cluster[1].url(""), self.cluster[1].settings))
+        reader = DuckDb(self.cluster[1].url(""), self.cluster[1].settings)
+        self.kafka.check_tables(reader)
+        self.kafka.check_columns(reader)
         for topic in TOPICS:
             verify_lake(
                 self.cluster,
@@ -181,6 +191,76 @@ class Load:
         self.check_threads()
 
 
+def start_baseline(cluster):
+    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
+    for node in cluster:
+        node.binary = BASELINE / "queen"
+    return cluster.start()
+
+
+def start_baseline_with_lake(make_cluster, bucket, size: int = 3, **options):
+    settings = bucket.settings(",".join(QUEUES + TOPICS), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "1000"})
+    cluster = make_cluster(size, **settings, **options)
+    for node in cluster:
+        node.settings.update(kafka_env())
+    return start_baseline(cluster)
+
+
+def prepare_upgrade(cluster) -> None:
+    """Takes a backup with the old release, and checks the settings with the new one while the old nodes run."""
+    archive = cluster.directory / "before.tar"
+    backup = [BASELINE / "queenctl", "backup", archive, "--server", cluster[1].url("")]
+    subprocess.run(backup, env=Ctl().env, check=True)
+    Ctl()("verify-backup", archive)
+
+    for node in cluster:
+        checked = subprocess.run([BINARY, "--check-config"], env=node.environment({}), capture_output=True, text=True)
+        assert checked.returncode == 0, checked.stdout + checked.stderr
+
+
+def wait_ping(node) -> None:
+    wait_until(lambda: Ctl(node.url(""))("ping", status=None).returncode == 0, interval=0.2, explain=node.log_tail)
+
+
+def replace_in_a_full_stop(cluster, binary, **settings: str) -> None:
+    for node in cluster:
+        assert node.terminate() == 0, node.log_tail()
+    for node in cluster:
+        node.binary = binary
+        node.settings.update(settings)
+        node.spawn()
+    for node in cluster:
+        wait_ping(node)
+    cluster.wait_settled()
+
+
+def data_versions(cluster) -> set[int]:
+    return {node.raft().get("clusterVersion") for node in cluster}
+
+
+def wait_new_data_version(cluster) -> None:
+    """/health shows the version of group 0. The tenant's group raises its own, and refuses new features until then."""
+    newest = cluster[1].raft()["kinds"]
+    wait_until(lambda: data_versions(cluster), lambda versions: versions == {newest}, explain=cluster.log_tails)
+    wait_until(lambda: accepts_connectors(cluster[1]), explain=cluster.log_tails)
+
+
+def accepts_connectors(node) -> bool:
+    source = {"tables": [table("items")]}
+    document = {"kind": "source", "connection": {"url": "postgres://queen@127.0.0.1/shop"}, "source": source}
+    return node.session.put(node.url(f"{CONNECTORS}/probe?dryRun=true"), json=document, timeout=60).ok
+
+
+def use_new_features(cluster, load: Load) -> None:
+    """The tables of the Kafka topics get automatic columns, and a node joins. The final checks include both."""
+    for topic in TOPICS:
+        Ctl(cluster[1].url(""))("lake", "columns", topic, "--mode", "auto")
+    cluster.join(**kafka_env(), **MAINTENANCE)
+    if isinstance(cluster, PlacedCluster):
+        cluster.wait_settled()
+    load.wait_progress()
+
+
 def upgrade(cluster, node, load: Load) -> None:
     """The node also gets lake maintenance. The data version must wait for the last node."""
     old_version = node.raft()["kinds"]
@@ -192,7 +272,7 @@ def upgrade(cluster, node, load: Load) -> None:
     )
     node.binary = BINARY
     node.settings.update(MAINTENANCE)
-    node.start()
+    wait_ping(node.spawn())
     load.wait_progress()
     if len(upgraded := [each for each in cluster if each.binary == BINARY]) == 2:
         # Whoever led so far, a new leader now serves an old follower.
@@ -263,17 +343,19 @@ def verify_lake(cluster, bucket, queue: str, count: int) -> None:
     assert verified["recordsLost"] == 0
 
 
+def check_replicas_without_sink(cluster, group: int = 0) -> None:
+    for node in cluster:
+        assert node.terminate() == 0
+        node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
+    check_replicas_equal(cluster.start(), upgraded=True, group=group)
+
+
 @pytest.mark.full
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("leader", ["first", "last"])
 def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket, make_cluster, leader):
-    assert (BASELINE / "queen").exists(), "run scripts/build baseline"
-    settings = bucket.settings(",".join(QUEUES + TOPICS), **{**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "1000"})
-    cluster = make_cluster(**settings, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
-    for node in cluster:
-        node.binary = BASELINE / "queen"
-        node.settings.update(kafka_env())
-    with contextlib.closing(Load(cluster.start())) as load:
+    cluster = start_baseline_with_lake(make_cluster, bucket, QUEEN_RAFT_CLUSTER_VERSION_MS="100")
+    with contextlib.closing(Load(cluster)) as load:
         load.wait_progress()
         committed = time.monotonic()
         load.wait_progress()
@@ -281,6 +363,8 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
             queue: wait_until(lambda: window_files(bucket, queue), lambda files: len(files) > UNMERGED_FILES_MAX)
             for queue in QUEUES
         }
+        prepare_upgrade(cluster)
+
         upgrading = time.monotonic()
         for node, queue in zip(cluster.roles() if leader == "first" else reversed(cluster.roles()), QUEUES):
             for catalog in cluster:
@@ -289,11 +373,9 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
             if queue == QUEUES[0]:
                 crash_and_downgrade(node, load)
                 upgrade(cluster, node, load)
-        new_version = cluster[1].raft()["kinds"]
-        wait_until(
-            lambda: [node.raft().get("clusterVersion") for node in cluster] == [new_version] * 3,
-            explain=cluster.log_tails,
-        )
+        wait_new_data_version(cluster)
+
+        use_new_features(cluster, load)
         options = {"readBeyondRetention": True, "retentionEnabled": True, "retentionSeconds": 1}
         configure(cluster[1], QUEUES[0], **options)
         refused = cluster[1].post("/api/v1/configure", {"queue": QUEUES[0], "options": {"retentionBytes": 1}})
@@ -317,19 +399,89 @@ def test_a_rolling_upgrade_from_the_baseline_loses_and_duplicates_nothing(bucket
     load.check_kafka(bucket, committed, upgrading)
     for node in cluster:
         wait_read_beyond_retention(node, QUEUES[0], load.pushed[QUEUES[0]])
-    for node in cluster:
-        assert node.terminate() == 0
-        node.settings["QUEEN_S3_EMBEDDED"] = "false"  # its leases would keep the log growing
-    check_replicas_equal(cluster.start(), upgraded=True)
+    check_replicas_without_sink(cluster)
+
+
+@pytest.mark.full
+@pytest.mark.timeout(900)
+def test_a_full_stop_upgrades_a_placed_cluster_and_loses_and_duplicates_nothing(bucket, make_cluster):
+    """The clients keep running. The first upgrade holds the data version back, and is undone."""
+    cluster = start_baseline_with_lake(make_cluster, bucket, 4, placed=True)
+    old_version = cluster[1].raft()["kinds"]
+    with contextlib.closing(Load(cluster)) as load:
+        load.wait_progress()
+        committed = time.monotonic()
+        load.wait_progress()
+        prepare_upgrade(cluster)
+
+        upgrading = time.monotonic()
+        for binary in (BINARY, BASELINE / "queen"):
+            replace_in_a_full_stop(cluster, binary, **HOLD_VERSION)
+            load.wait_progress()
+            assert data_versions(cluster) == {old_version}
+
+        for node in cluster:
+            del node.settings["QUEEN_RAFT_CLUSTER_VERSION_MS"]
+        replace_in_a_full_stop(cluster, BINARY, **MAINTENANCE)
+        wait_new_data_version(cluster)
+
+        use_new_features(cluster, load)
+        load.drain()
+
+    group = cluster.group_of()
+    cluster.wait_applied(group=group)
+    for queue in QUEUES:
+        check_queue(cluster, bucket, queue, load.pushed[queue])
+    load.check_kafka(bucket, committed, upgrading)
+    check_replicas_without_sink(cluster, group)
+
+
+def check_source_works(cluster, database, items: AuditedTable) -> None:
+    source = Source(cluster[1], database).start(table("items", {"hash": 2}))
+    with database.connect() as connection:
+        for _ in range(100):
+            items.change(connection)
+    source.catch_up()
+    source.broker = cluster.leader(group=cluster.group_of() if isinstance(cluster, PlacedCluster) else 0)
+    assert items.check(source.records("items")).keys() == set("rcud")
+
+
+@pytest.mark.full
+def test_connectors_wait_for_the_last_node_of_a_rolling_upgrade(make_cluster):
+    cluster = start_baseline(make_cluster())
+    with contextlib.closing(Postgres()) as server:
+        database = server.start().database()
+        items = AuditedTable(database, 50)
+
+        for node in cluster:
+            for upgraded in (each for each in cluster if each.binary == BINARY):
+                refused = try_put_connector(upgraded, Source.name, source_document(database, table("items")))
+                assert refused.status_code == 503, refused.text
+                assert "data version" in refused.text
+            assert node.terminate() == 0
+            node.binary = BINARY
+            wait_ping(node.spawn())
+
+        wait_new_data_version(cluster)
+        check_source_works(cluster, database, items)
+
+
+@pytest.mark.full
+def test_connectors_work_after_the_upgrade_of_a_placed_cluster(make_cluster):
+    cluster = start_baseline(make_cluster(4, placed=True))
+    replace_in_a_full_stop(cluster, BINARY)
+    wait_new_data_version(cluster)
+
+    with contextlib.closing(Postgres()) as server:
+        database = server.start().database()
+        check_source_works(cluster, database, AuditedTable(database, 50))
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("receiver", ["old", "new"])
 def test_a_node_loads_a_snapshot_of_the_other_version(make_cluster, receiver):
     cluster, ledger = make_cluster(**SHORT_HOLD), Ledger()
-    for node in cluster:
-        node.binary = BASELINE / "queen"
-    *senders, away = cluster.start()
+    *senders, away = start_baseline(cluster)
     ledger.push(away, 5)
     for node in senders if receiver == "old" else [away]:
         assert node.terminate() == 0
@@ -352,9 +504,7 @@ def test_a_node_loads_a_snapshot_of_the_other_version(make_cluster, receiver):
 def test_a_follower_of_the_other_version_makes_a_dead_letter_from_the_lake(bucket, make_cluster, leader_version):
     """The log still has the record, because its file is not sealed."""
     cluster = make_cluster(**bucket.settings("orders", **history.HISTORY))
-    for node in cluster:
-        node.binary = BASELINE / "queen"
-    leader, follower, other = cluster.start().roles()
+    leader, follower, other = start_baseline(cluster).roles()
     history.configure_history(leader)
     history.push_history(leader, ["ada"], range(2))
     history.empty_the_log(leader)

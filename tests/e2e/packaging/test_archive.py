@@ -1,5 +1,6 @@
 """The release archive of scripts/package."""
 
+import contextlib
 import json
 import pathlib
 import re
@@ -12,7 +13,9 @@ from certificates import Authority
 from harness import ROOT, Broker
 from iceberg_readers import PyIceberg, wait_committed
 from lake_directory import assert_each_record_is_read_once_after_a_kill
+from postgres import Postgres
 from sink_settings import FAST
+from sources import Source, table
 from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.xdist_group("release")]
@@ -88,6 +91,19 @@ def test_the_archive_alone_makes_a_lake(unpacked, make_broker, work):
     node = make_broker(QUEEN_LAKE_DIR=str(work / "lake"), PATH="", LD_LIBRARY_PATH="")
     node.binary = unpacked / "bin/queen"
     assert_each_record_is_read_once_after_a_kill(node, ["orders"])
+
+
+def test_the_archive_alone_runs_a_connector_and_has_the_licence_of_libpq(unpacked, make_broker):
+    """libpq is linked statically, so no file in lib/ shows that the archive contains it."""
+    node = make_broker(PATH="", LD_LIBRARY_PATH="")
+    node.binary = unpacked / "bin/queen"
+    with contextlib.closing(Postgres()) as server:
+        server.start().sql("CREATE TABLE orders (id int PRIMARY KEY); INSERT INTO orders VALUES (1)")
+        source = Source(node.start(), server.database()).start(table("orders"))
+        server.sql("INSERT INTO orders VALUES (2)")
+
+        assert [(event["op"], event["key"]["id"]) for event in source.all_events("orders")] == [("r", 1), ("c", 2)]
+    assert any(unpacked.glob("licenses/libpq-*/COPYRIGHT"))
 
 
 class ChrootedBroker(Broker):

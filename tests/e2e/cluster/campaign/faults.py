@@ -229,14 +229,18 @@ def slow_power_loss(nemesis: Nemesis) -> Iterator:
     spawn_all(nodes)
 
 
+def disk_above_watermark(nemesis: Nemesis):
+    """The volume is reported full, but writes succeed."""
+    return changed_hosts(nemesis, nemesis.targets("leader", "all"), reports_full=1)
+
+
 @fault
-def full_disk(nemesis: Nemesis) -> Iterator:
-    """The volume is reported full, and half of the time writes fail too. A node that has stopped writing is
-    restarted afterwards."""
-    nodes, writes_fail = nemesis.targets("follower", "leader", "all"), nemesis.draw(0, 1)
-    with changed_hosts(nemesis, nodes, reports_full=1, is_full=writes_fail):
+def disk_without_space(nemesis: Nemesis) -> Iterator:
+    """Writes that need space fail too. A node that has stopped writing is restarted afterwards."""
+    nodes = nemesis.victims("follower", "leader", "all")
+    with changed_hosts(nemesis, nodes, reports_full=1, is_full=1):
         yield
-    stopped = [node for node in nodes if writes_fail and node.raft().get("role") == "stopped"]
+    stopped = [node for node in nodes if any(node.raft(group).get("role") == "stopped" for group in (0, nemesis.group))]
     nemesis.stop(stopped)
     spawn_all(stopped)
 

@@ -66,9 +66,12 @@ class Run:
 
     def run(self, seconds: float, history_path: pathlib.Path) -> None:
         """Leaves the histories in `history_path`, as a pickled list of (workload name, operations, final state)."""
-        self.set_up()
-        with self.checking():
-            self.load_and_check(seconds, history_path)
+        with contextlib.ExitStack() as servers:
+            for workload in self.workloads:
+                servers.callback(workload.close)
+            self.set_up()
+            with self.checking():
+                self.load_and_check(seconds, history_path)
         if self.failures:
             raise ExceptionGroup("; ".join(f"{failure!r:.100}" for failure in self.failures), self.failures)
 
@@ -244,6 +247,8 @@ class Run:
         for workload in self.workloads:
             with self.checking():
                 workload.check_tables(reader)
+                if self.leader.settings.get("QUEEN_S3_COLUMNS") == "auto":
+                    workload.check_columns(reader)
 
     def check_lake(self) -> None:
         if self.leader.settings.get("QUEEN_S3_TABLE") == "iceberg":

@@ -12,8 +12,10 @@ from campaign.workloads.kv import Batches, Claim, Counter, Register
 from campaign.workloads.leases import LeaseQueue, Retention
 from campaign.workloads.locks import Locks
 from campaign.workloads.log import Dedup, Log
+from campaign.workloads.orders import Orders
 from campaign.workloads.paced import Paced
 from campaign.workloads.pipelines import Pipeline, Streams
+from campaign.workloads.postgres_source import PostgresSource
 from campaign.workloads.timers import Timers
 from replicas import SHORT_HOLD
 from tokens import HMAC_SETTINGS
@@ -36,6 +38,8 @@ WORKLOADS = {
     "groups": functools.partial(KafkaGroups, partition_count=24),
     "compaction": Compaction,
     "paced": Paced,
+    "orders": Orders,
+    "source": PostgresSource,
     "semaphore": functools.partial(Locks, partition_count=1, limit=2),
     "leases400": functools.partial(LeaseQueue, partition_count=400),
     "leases2000": functools.partial(LeaseQueue, partition_count=2000),
@@ -69,7 +73,7 @@ SMOKE = Scenario(ALL, (f.kill_leader, f.isolate_leader, f.total_power_loss), rat
 # Whatever is kept for a time or up to a size reaches its limit within minutes. `claim` and `dead` are left out, because
 # they keep their rows.
 SOAK = Scenario(
-    "log leases register counter pipeline dedup retention streams timers locks groups compaction paced",
+    "log leases register counter pipeline dedup retention streams timers locks groups compaction paced orders source",
     (
         *BASIC,
         f.deaf_leader,
@@ -80,10 +84,12 @@ SOAK = Scenario(
         f.isolate_leader,
         f.total_power_loss,
         f.slow_disk,
+        f.disk_above_watermark,
+        f.disk_without_space,
     ),
     nodes=4,
     placed=True,
-    rate=150,
+    rate=170,
     queue_options={
         "dedupWindowSeconds": 60,
         "retentionEnabled": True,
@@ -100,6 +106,7 @@ SOAK = Scenario(
         "QUEEN_S3_READ_CACHE_MB": "8",  # so that it fills and evicts in the first half of the run
         "QUEEN_S3_FORMAT": "parquet",
         "QUEEN_S3_TABLE": "iceberg",
+        "QUEEN_S3_COLUMNS": "auto",
         "QUEEN_S3_MAX_WINDOW_MS": "10000",
         "QUEEN_S3_DISCOVERY_INTERVAL_MS": "1000",
         "QUEEN_S3_CHECKPOINT_EVERY": "20",
@@ -161,9 +168,9 @@ SCENARIOS = {
     "N-20": Scenario(
         "log register",
         (
-            f.full_disk,
-            f.full_disk,
-            f.full_disk,
+            f.disk_above_watermark,
+            f.disk_without_space,
+            f.disk_without_space,
             f.long_quorum_loss,
             f.recovery_without_a_majority,
             f.token_rotation,

@@ -1,4 +1,5 @@
-"""A long run with placement, grants and one fault a minute, in which no resource may keep growing."""
+"""A long run with placement, grants, a lake, a PostgreSQL source and faults at a fixed interval, in which no resource
+may keep growing."""
 
 import collections
 import contextlib
@@ -22,7 +23,6 @@ from test_lake_verify import ctl
 from tokens import call, token
 from waiting import wait_until
 
-FAULT_EVERY_SECONDS = 60
 SAMPLE_EVERY_SECONDS = 5
 MOVE_EVERY_FAULTS = 3
 LEVEL_SECONDS_MIN = 1200  # a shorter run is a trial: its nodes still warm up in the second half
@@ -64,8 +64,9 @@ class Routes:
 
 
 class Soak(Run):
-    def __init__(self, *arguments):
+    def __init__(self, *arguments, fault_every_seconds: float):
         super().__init__(*arguments)
+        self.fault_every_seconds = fault_every_seconds
         self.samples: Samples = collections.defaultdict(list)
         # These are only reported, because restarts and moves change them.
         self.node_samples: Samples = collections.defaultdict(list)
@@ -157,7 +158,7 @@ class Soak(Run):
         wait_until(lambda: self.cluster.try_drain(node, "DELETE"), interval=0.25)
 
     def inject_faults(self, began: float, seconds: float) -> int:
-        rounds = int(seconds // FAULT_EVERY_SECONDS)
+        rounds = int(seconds // self.fault_every_seconds)
         for number in range(rounds):
             if number == rounds // 4:  # a restart or a move would hide a leak
                 preferred = self.cluster[self.cluster.placement()["groups"][0]["preferredLeader"]]
@@ -176,7 +177,7 @@ class Soak(Run):
             self.sample(number / rounds)
             if number == rounds // 2:
                 self.halfway_keys = set(self.bucket.keys())
-            while time.monotonic() < began + (number + 1) * FAULT_EVERY_SECONDS:
+            while time.monotonic() < began + (number + 1) * self.fault_every_seconds:
                 time.sleep(SAMPLE_EVERY_SECONDS)
                 self.check_no_problems()
                 self.routes.observe()

@@ -8,12 +8,14 @@ from typing import ClassVar, NamedTuple
 
 from campaign.client import Client
 from campaign.history import Maximum, Op, agreed, group_by, require
+from column_tables import typed_rows, without_empty
 from waiting import wait_until
 
 GROUP = "workers"
 LEASE_SECONDS = 3
 PROGRESS_MIN = 5
 DRAIN_SECONDS = 120
+FILL_SECONDS = 180
 
 Place = tuple[str, str]  # queue, partition
 
@@ -79,6 +81,9 @@ class Workload:
     def drain(self, client: Client) -> None:
         """Completes the work that the steps left."""
 
+    def close(self) -> None:
+        """Stops the servers that `set_up` has started."""
+
     def read_final(self, client: Client) -> dict:
         return {"logs": read_logs(client, self.queues, self.partitions)}
 
@@ -106,6 +111,18 @@ class Workload:
                 queue,
             )
 
+    def check_columns(self, reader) -> None:
+        """Checks the automatic columns of its tables, once these have all rows."""
+        for queue in self.lake_queues:
+            # Until maintenance has replaced a column by its successor, the table has both.
+            wait_until(
+                lambda: rows_that_differ_from_their_payloads(reader.arrow(queue))[:3],
+                lambda differing: not differing,
+                seconds=FILL_SECONDS,
+                interval=3,
+                explain=lambda: f"table {queue}",
+            )
+
     def agreed(self, part: str) -> dict:
         return agreed({node: final[part] for node, final in self.final.items()}, f"the {part} of {self.name}")
 
@@ -120,6 +137,13 @@ class Workload:
     def check_progress(self, since: float) -> None:
         lacking = self.lacking_progress(since, PROGRESS_MIN)
         require(not lacking, "too little progress", self.name, lacking)
+
+
+def rows_that_differ_from_their_payloads(table) -> list[tuple[dict, dict]]:
+    """Returns the typed columns and the payload of each such row of an Arrow table."""
+    ordered = table.sort_by([("partition", "ascending"), ("offset", "ascending")])
+    payloads = (without_empty(json.loads(text)) for text in ordered["payload"].to_pylist())
+    return [(row, payload) for row, payload in zip(typed_rows(ordered), payloads, strict=True) if row != payload]
 
 
 def item(place: Place, message_id: str, **payload) -> dict:
