@@ -639,6 +639,7 @@ def test_a_paused_group_gets_nothing_and_a_conflating_one_is_refused(broker, dat
 
 
 @full
+@pytest.mark.serial
 def test_an_idle_sink_waits_and_stops_at_once(broker, database):
     Ledger(database).start(broker, workers=2)
     broker.wait_parked("q", 2)

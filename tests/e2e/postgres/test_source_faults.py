@@ -158,7 +158,7 @@ def test_another_database_at_the_same_address_stops_the_source(broker, postgres)
     source.wait_error("slot_in_use")
     assert source.events("orders") == events
     postgres.sql("SELECT pg_drop_replication_slot('queen_shop')")
-    assert keys_of(source.all_events("orders")) == keys_of(events) + [("r", 9000)]
+    assert keys_of(source.all_events("orders")) == [*keys_of(events), ("r", 9000)]
 
 
 # ---- standbys ----

@@ -517,7 +517,7 @@ class PqSourceDatabase final : public SourceDatabase {
 }  // namespace
 
 std::unique_ptr<SourceDatabase> make_source_database(std::string_view connector,
-                                                     const SourceSettings& settings, Connect connect,
+                                                     const SourceSettings& settings, const Connect& connect,
                                                      Executor& executor) {
   return std::make_unique<PqSourceDatabase>(connector, settings, connect, executor);
 }

@@ -8,7 +8,7 @@ namespace queen::postgres {
 
 // `settings` and `executor`, which is that of the connections, outlive the result.
 std::unique_ptr<SourceDatabase> make_source_database(std::string_view connector,
-                                                     const SourceSettings& settings, Connect connect,
+                                                     const SourceSettings& settings, const Connect& connect,
                                                      Executor& executor);
 
 }  // namespace queen::postgres

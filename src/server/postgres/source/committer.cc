@@ -135,6 +135,7 @@ Task<Done> Committer::try_commit(const Cut& end, const Amend& amend, std::option
   }
 
   std::vector<machine::KvOp> others;
+  others.reserve(attached_.size());
   for (const auto& [key, op] : attached_) others.push_back(op);
   const std::vector<broker::PushItem> items = bundle_.items(end);
   const auto stored = co_await parts_.row.push(items, pointer, std::move(others));

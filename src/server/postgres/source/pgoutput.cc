@@ -16,7 +16,7 @@ constexpr std::int64_t kYear0Us = -719'528 * kDayUs, kYear10000Us = 2'932'897 * 
 
 constexpr std::size_t kAttributesMax = 1'600;  // PostgreSQL's limit for a table
 // A name has at most 63 bytes in the database's encoding, and each can become four in UTF-8.
-constexpr std::size_t kAttributeNameBytesMax = 4 * 63;
+constexpr std::size_t kAttributeNameBytesMax = std::size_t{4} * 63;
 
 char read_tag(ByteReader& reader) {
   return static_cast<char>(reader.be<std::uint8_t>());
