@@ -61,7 +61,7 @@ class AdminService {
   // Creates snapshots for backups. Null if the broker has no data directory.
   virtual SnapshotSource* snapshots() { return nullptr; }
   // Adds a watch, which lasts as long as the broker. It is not told of rows that go with their tenant.
-  virtual void watch_kv(KvWatch) {}
+  virtual void watch_kv(KvWatch) {}  // NOLINT(performance-unnecessary-value-param): an override keeps it
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;
