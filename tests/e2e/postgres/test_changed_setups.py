@@ -175,25 +175,26 @@ def test_two_sinks_cannot_share_a_group(broker, database):
     assert (response.status_code, response.json()["code"]) == (409, "conflict")
 
 
-def test_a_cdc_sink_refuses_a_key_that_ignores_case(broker, database):
-    database.sql("""
+@pytest.mark.parametrize("key_type, first, second", [("citext", "bob", "Bob"), ("numeric", "1.0", "1.00")])
+def test_a_cdc_sink_refuses_a_key_that_has_two_spellings(broker, database, key_type, first, second):
+    database.sql(f"""
         CREATE EXTENSION citext;
-        CREATE TABLE users (name citext PRIMARY KEY);
+        CREATE TABLE users (name {key_type} PRIMARY KEY);
         CREATE TABLE copy (LIKE users INCLUDING ALL);
-        INSERT INTO users VALUES ('bob')
+        INSERT INTO users VALUES ('{first}')
     """)
     source = Source(broker, database).start(table("users", "key"))
     put_connector(broker, "copy", sink_document(database, queue="users", table="copy", mode="cdc"))
     wait_error(broker, "copy", "partition_by")
 
     database.sql("ALTER TABLE copy ALTER name TYPE text")
-    for name in ("Bob", "bob"):
+    for name in (second, first):
         database.sql("UPDATE users SET name = %s", [name])
     source.catch_up()
 
     wait_phase(broker, "copy", "running")
     wait_until(lambda: broker.get(f"{CONNECTORS}/copy").json()["status"]["messages"] == 5)
-    assert database.sql("SELECT name FROM copy") == [("bob",)]
+    assert database.sql("SELECT name FROM copy") == [(first,)]
 
 
 def test_a_key_that_is_too_large_for_its_index_is_a_dead_letter(broker, database):

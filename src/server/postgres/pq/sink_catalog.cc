@@ -48,7 +48,8 @@ WITH RECURSIVE types(attnum, type) AS (
   SELECT attnum, typbasetype FROM types JOIN pg_type ON oid = type WHERE typtype = 'd')
 SELECT a.attname, format_type(t.oid, -1), coalesce(e.typoutput, t.typoutput), e.oid IS NOT NULL, t.typdelim,
        a.attnotnull, a.attidentity = 'a',
-       t.typname = 'citext' OR (SELECT NOT collisdeterministic FROM pg_collation WHERE oid = a.attcollation)
+       t.typname = 'citext' OR (a.atttypid = 'numeric'::regtype AND a.atttypmod = -1)
+         OR (SELECT NOT collisdeterministic FROM pg_collation WHERE oid = a.attcollation)
 FROM types
 JOIN pg_attribute a ON a.attrelid = $1 AND a.attnum = types.attnum AND a.attgenerated = ''
 JOIN pg_type t ON t.oid = types.type AND t.typtype <> 'd'
