@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.29)
-project(queen VERSION 0.2.0 DESCRIPTION "A durable, transactional message broker" LANGUAGES CXX)
+project(queen VERSION 0.3.0 DESCRIPTION "A durable, transactional message broker" LANGUAGES CXX)
 
 option(BUILD_TESTING "Build the tests" ON)
 option(QUEEN_BUILD_BENCHMARKS "Build the load generators in bench/" OFF)

@@ -22,7 +22,7 @@ x-environment: &environment
   QUEEN_S3_MAX_WINDOW_MS: "10000"
 
 x-node: &node
-  image: queen:0.2.0
+  image: queen:0.3.0
   pull_policy: never  # scripts/package --image makes it
   restart: unless-stopped  # a node exits with status 75 to load a snapshot
   stop_grace_period: 90s

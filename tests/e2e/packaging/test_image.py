@@ -109,7 +109,7 @@ def voters_of(node: DeployedNode) -> list[int]:
 def test_queenctl_follows_the_port_and_a_volume_of_root_names_the_user(podman):
     podman.shell(documented("docker load").replace("--detach", "--detach --env PORT=7001"))
     assert "uid 10001" in podman.shell(
-        "mkdir of-root; ! docker run --rm -v $PWD/of-root:/var/lib/queen queen:0.2.0 2>&1"
+        "mkdir of-root; ! docker run --rm -v $PWD/of-root:/var/lib/queen queen:0.3.0 2>&1"
     )
 
 

@@ -200,7 +200,7 @@ def check_demo_manifest(raw: bytes, manifest) -> None:
         "partitions": 2,
         "lost": [],
     }
-    assert manifest["writer"].startswith("queen-s3/0.2.0 jsonl+zstd/4 (")
+    assert manifest["writer"].startswith("queen-s3/0.3.0 jsonl+zstd/4 (")
     assert manifest["minTs"] == manifest["maxTs"]
     assert ISO.fullmatch(manifest["committedAt"]), "whole milliseconds"
     assert manifest["committedAt"].endswith("000Z"), "whole milliseconds"
@@ -250,7 +250,7 @@ def check_demo_status(broker, bucket, manifest) -> None:
         0,
         True,
         "default",
-        "0.2.0",
+        "0.3.0",
         True,
         "jsonl",
         "zstd",
