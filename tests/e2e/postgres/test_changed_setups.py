@@ -175,7 +175,7 @@ def test_two_sinks_cannot_share_a_group(broker, database):
     assert (response.status_code, response.json()["code"]) == (409, "conflict")
 
 
-@pytest.mark.parametrize("key_type, first, second", [("citext", "bob", "Bob"), ("numeric", "1.0", "1.00")])
+@pytest.mark.parametrize("key_type, first, second", [("citext", "bob", "Bob"), ("interval", "1 day", "24:00:00")])
 def test_a_cdc_sink_refuses_a_key_that_has_two_spellings(broker, database, key_type, first, second):
     database.sql(f"""
         CREATE EXTENSION citext;
@@ -195,6 +195,25 @@ def test_a_cdc_sink_refuses_a_key_that_has_two_spellings(broker, database, key_t
     wait_phase(broker, "copy", "running")
     wait_until(lambda: broker.get(f"{CONNECTORS}/copy").json()["status"]["messages"] == 5)
     assert database.sql("SELECT name FROM copy") == [(first,)]
+
+
+@pytest.mark.parametrize("target_type", ["numeric", "numeric(10,2)", "text"])
+def test_a_numeric_key_that_only_changes_its_scale_keeps_its_row(broker, database, target_type):
+    database.sql(f"""
+        CREATE TABLE prices (amount numeric PRIMARY KEY);
+        CREATE TABLE copy (amount {target_type} PRIMARY KEY);
+        INSERT INTO prices VALUES (10.0)
+    """)
+    source = Source(broker, database).start(table("prices", "key"))
+    for spelling in ("10", "10.00"):
+        database.sql(f"UPDATE prices SET amount = {spelling}")
+    source.catch_up()
+
+    put_connector(broker, "copy", sink_document(database, queue="prices", table="copy", mode="cdc"))
+
+    assert [event["op"] for event in source.payloads("prices")["10"]] == ["r", "u", "u"]
+    wait_until(lambda: broker.get(f"{CONNECTORS}/copy").json()["status"]["messages"] == 3)
+    assert database.sql("SELECT amount::text FROM copy") == [("10.00",)]
 
 
 def test_a_key_that_is_too_large_for_its_index_is_a_dead_letter(broker, database):

@@ -287,7 +287,7 @@ def test_a_hashed_layout_has_numbered_partitions_and_message_keys(source, databa
     expected = {}
     for op, number in itertools.product("ru", range(1, 51)):
         key = json.dumps({"id": number}, separators=(",", ":"))
-        expected.setdefault(str(xxhash.xxh3_64_intdigest(key.encode()) % 4), []).append((op, key))
+        expected.setdefault(str(xxhash.xxh3_64_intdigest(str(number).encode()) % 4), []).append((op, key))
     records = source.records("orders")
     assert {name: [(one["payload"]["op"], one["key"]) for one in each] for name, each in records.items()} == expected
 

@@ -41,6 +41,10 @@ LEFT JOIN pg_namespace n ON n.nspname = $1
 LEFT JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = $2 AND c.relkind IN ('r', 'p'))sql";
 
 // A domain has the output function of its base type.
+//
+// The last column says whether values with different texts can be equal. An operator class promises that they
+// cannot with its support function 4, `equalimage`, unless the collation is nondeterministic. That of numeric
+// has none, but a source gives equal numbers one partition.
 constexpr std::string_view kSinkColumnsQuery = R"sql(
 WITH RECURSIVE types(attnum, type) AS (
   SELECT attnum, atttypid FROM pg_attribute WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped
@@ -48,7 +52,10 @@ WITH RECURSIVE types(attnum, type) AS (
   SELECT attnum, typbasetype FROM types JOIN pg_type ON oid = type WHERE typtype = 'd')
 SELECT a.attname, format_type(t.oid, -1), coalesce(e.typoutput, t.typoutput), e.oid IS NOT NULL, t.typdelim,
        a.attnotnull, a.attidentity = 'a',
-       t.typname = 'citext' OR (a.atttypid = 'numeric'::regtype AND a.atttypmod = -1)
+       EXISTS (SELECT FROM pg_index i, generate_series(0, i.indnkeyatts - 1) place, pg_opclass c
+               WHERE i.indrelid = $1 AND i.indisunique AND i.indkey[place] = a.attnum
+                 AND c.oid = i.indclass[place] AND c.opcintype <> 'numeric'::regtype
+                 AND NOT EXISTS (SELECT FROM pg_amproc WHERE amprocfamily = c.opcfamily AND amprocnum = 4))
          OR (SELECT NOT collisdeterministic FROM pg_collation WHERE oid = a.attcollation)
 FROM types
 JOIN pg_attribute a ON a.attrelid = $1 AND a.attnum = types.attnum AND a.attgenerated = ''

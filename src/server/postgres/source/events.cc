@@ -119,19 +119,15 @@ void EventWriter::add_event(const RowFormat& format, const Event& event) {
     MessageContent{.value = json_, .key = key_}.append_to(payload_);
     payload = payload_;
   }
-  add_message(format.table().queue, format.partition_of(row, key_),
-              id_of(event.op, event.index, event.id_suffix), payload);
+  add_message(format.table().queue, format.partition_of(row), id_of(event.op, event.index, event.id_suffix),
+              payload);
 }
 
 bool EventWriter::changes_partition(const RowFormat& format, const pgoutput::Change& change) const {
   if (change.old == pgoutput::Change::Old::none) return false;
   const auto is_same = [&](std::size_t column) { return change.before[column] == change.after[column]; };
   if (std::ranges::all_of(format.partition_columns(), is_same)) return false;
-
-  std::string old_key, new_key;
-  format.append_key(old_key, change.before);
-  format.append_key(new_key, change.after);
-  return format.partition_of(change.before, old_key) != format.partition_of(change.after, new_key);
+  return format.partition_of(change.before) != format.partition_of(change.after);
 }
 
 void EventWriter::add_change(const RowFormat& format, const pgoutput::Change& change, std::uint64_t index) {

@@ -33,6 +33,17 @@ bool is_json_null(const ValueType& type, const Cell& cell) {
   return start != std::string_view::npos && cell.text[start] == 'n';
 }
 
+// A numeric without a declared scale keeps the zeros with which it was written, but 1.0 and 1.00 are one key.
+// Returns the shortest spelling of such a value, and any other value as it is.
+Cell canonical(const ValueType& type, Cell cell) {
+  const bool has_free_scale = type.oid == type_oid::kNumeric && type.modifier == -1 && !type.is_array;
+  if (!has_free_scale || cell.text.find('.') == std::string_view::npos) return cell;
+
+  cell.text = cell.text.substr(0, cell.text.find_last_not_of('0') + 1);
+  if (cell.text.ends_with('.')) cell.text.remove_suffix(1);
+  return cell;
+}
+
 ConnectorResult<std::vector<std::size_t>> find_columns(const SourceTable& table,
                                                        std::span<const Column> columns,
                                                        std::span<const std::string> names) {
@@ -130,15 +141,16 @@ void RowFormat::append_exceptions(std::string& out, Row row) const {
   append_names(R"(,"jsonNull":[)", is_json_null);
 }
 
-std::string RowFormat::partition_of(Row row, std::string_view key_json) const {
+std::string RowFormat::partition_of(Row row) const {
   const PartitionBy& layout = table_->partition_by;
   if (layout.kind == PartitionBy::Kind::single) return "all";
-  if (layout.kind == PartitionBy::Kind::hash)
-    return std::to_string(xxh3_64(key_json) % static_cast<std::uint64_t>(layout.partitions));
 
   SmallVector<Cell, 4> values;
-  for (const std::size_t column : partition_) values.push_back(row[column]);
-  return partition_name({values.data(), values.size()});
+  for (const std::size_t column : partition_) values.push_back(canonical(columns_[column].type, row[column]));
+  std::string name = partition_name({values.data(), values.size()});
+
+  if (layout.kind != PartitionBy::Kind::hash) return name;
+  return std::to_string(xxh3_64(name) % static_cast<std::uint64_t>(layout.partitions));
 }
 
 bool RowFormat::has_same_key(Row one, Row other) const {

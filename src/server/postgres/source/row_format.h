@@ -37,8 +37,7 @@ class RowFormat {
   // `unchanged`, and `jsonNull` for the JSON document `null`, which otherwise looks like SQL's NULL.
   void append_exceptions(std::string& out, Row row) const;
 
-  // `key_json` is the result of append_key().
-  std::string partition_of(Row row, std::string_view key_json) const;
+  std::string partition_of(Row row) const;
   bool has_same_key(Row one, Row other) const;
 
  private:

@@ -65,6 +65,22 @@ TEST(PartitionName, IsADigestIfItIsEmptyLongOrSpelledLikeOne) {
   EXPECT_THAT(partition_name(std::array{cell(longest + 'x')}), ::testing::MatchesRegex("~[0-9a-f]{32}"));
 }
 
+TEST(PartitionName, IsTheSameForEqualNumbers) {
+  const auto partition_of = [](PartitionBy layout, std::string_view number) {
+    const SourceTable table = notes_table(std::move(layout));
+    const std::vector<Column> columns{{.name = "id", .type = {.oid = type_oid::kNumeric}}};
+    const auto format = RowFormat::of(table, columns, std::vector<std::string>{"id"});
+    return format->partition_of(std::array{cell(number)});
+  };
+  const PartitionBy hashed{.kind = PartitionBy::Kind::hash, .partitions = 10'000};
+
+  EXPECT_EQ(partition_of({}, "100"), "100");
+  EXPECT_EQ(partition_of({}, "100.00"), "100");
+  EXPECT_EQ(partition_of({}, "-0.050"), "-0.05");
+  EXPECT_EQ(partition_of(hashed, "1.50"), partition_of(hashed, "1.5"));
+  EXPECT_NE(partition_of(hashed, "15"), partition_of(hashed, "1.5"));
+}
+
 class StreamPositionTest : public ::testing::Test {
  protected:
   static constexpr pgoutput::Begin kLast{.commit = 200, .committed_us = 7, .xid = 9};
