@@ -121,11 +121,13 @@ void advise_on_omissions(const ConnectorAdviser& advise) {
                     "and insert them again.",
                     name));
 
-  if (status.removed_unread > 0)
-    advise.add(Rule::connector_loss, Severity::failure,
-               fmt::format("The sink {} has missed {}", name, counted(status.removed_unread, "message")),
-               "Retention, a purge or an erasure removed them before the sink read them, so its table lacks "
-               "them. Send them again, such as with a resync of their source, and lengthen the retention.");
+  if (status.missed > 0)
+    advise.add(
+        Rule::connector_loss, Severity::failure,
+        fmt::format("The sink {} has missed {}", name, counted(status.missed, "message")),
+        "Its table lacks them. If its database has lost commits, or a seek has passed them, seek its group "
+        "back. If retention, a purge or an erasure has removed them, send them again, such as with a "
+        "resync of their source, and lengthen the retention.");
 }
 
 }  // namespace

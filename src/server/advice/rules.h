@@ -141,11 +141,10 @@ struct ConnectorStatusFacts {
   std::optional<ConnectorErrorFacts> error;
   std::optional<std::uint64_t> slot_lag_bytes;  // unset while the slot is unknown
   std::optional<bool> slot_bounded;
-  std::uint64_t truncates_skipped = 0, rejected = 0, held = 0, removed_unread = 0;
+  std::uint64_t truncates_skipped = 0, rejected = 0, held = 0, missed = 0;
 };
 BOOST_DESCRIBE_STRUCT(ConnectorStatusFacts, (),
-                      (phase, error, slot_lag_bytes, slot_bounded, truncates_skipped, rejected, held,
-                       removed_unread))
+                      (phase, error, slot_lag_bytes, slot_bounded, truncates_skipped, rejected, held, missed))
 struct ConnectorQueueFacts {
   std::string queue;
 };

@@ -392,6 +392,8 @@ def test_a_seek_back_repairs_what_the_database_has_lost(broker, postgres):
 
     ledger.deposit(broker, 2)
     wait_until(lambda: ledger.balance() == ledger.total - lost)
+    wait_count(broker, "missed", 2)
+
     seek(broker, "pg-out", "q", position="earliest")
     ledger.check(broker)
 
@@ -439,6 +441,7 @@ def test_kills_of_the_leader_and_the_database_lose_and_repeat_nothing(work, post
 
         wait_drained(cluster.leader())
         assert dead_letters(cluster.leader(), "q") == []
+        assert get_connector(cluster.leader(), "out")["status"]["missed"] == 0
 
     written = dict(database.sql("SELECT part, array_agg(n ORDER BY id) FROM t GROUP BY part"))
     assert written == {name: list(range(pushed)) for name in partitions}
@@ -652,7 +655,7 @@ def test_an_idle_sink_waits_and_stops_at_once(broker, database):
 
 
 @full
-def test_messages_that_were_removed_unread_are_counted(broker, database):
+def test_messages_that_were_missed_are_counted(broker, database):
     ledger = Ledger(database).start(broker, maxAttempts=1)
     ledger.deposit(broker, 3, risky=[2])
     ledger.check(broker)
@@ -664,7 +667,7 @@ def test_messages_that_were_removed_unread_are_counted(broker, database):
     ledger.deposit(broker, 1)
     set_enabled(broker, True)
     ledger.check(broker)
-    assert get_connector(broker, "out")["status"]["removedUnread"] == 4
+    assert get_connector(broker, "out")["status"]["missed"] == 4
 
 
 @full

@@ -35,7 +35,7 @@ export interface ConnectorStatus {
   skipped?: number;
   deadLetters?: number;
   held?: number;
-  removedUnread?: number;
+  missed?: number;
 }
 
 export interface Connector {

@@ -30,8 +30,7 @@ TEST(Advice, EachProblemOfAConnectorHasItsRule) {
   EXPECT_EQ(rules_of(advise_on_connector, R"({"status":{"phase":"error","error":{"code":"slot_lost"},
       "slotLagBytes":1073741825,"slotBounded":false,"truncatesSkipped":1,"rejected":1}})"),
             (Rules{connector_error, slot_lag, slot_unbounded, truncate_skipped, outbox_rejected}));
-  EXPECT_EQ(rules_of(advise_on_connector,
-                     R"({"status":{"error":{"code":"statement"},"held":1,"removedUnread":1}})"),
+  EXPECT_EQ(rules_of(advise_on_connector, R"({"status":{"error":{"code":"statement"},"held":1,"missed":1}})"),
             (Rules{connector_held, connector_loss}));
   EXPECT_EQ(rules_of(advise_on_connector, R"({"status":{"error":{"code":"restored"}}})"),
             Rules{connector_restored});

@@ -53,8 +53,8 @@ struct Status {
   // Sinks.
   std::uint64_t skipped = 0;  // messages that had been applied before
   std::uint64_t dead_letters = 0;
-  std::uint64_t held = 0;            // partitions in which the sink is stopped at a message
-  std::uint64_t removed_unread = 0;  // messages that retention or a purge removed before the sink read them
+  std::uint64_t held = 0;    // partitions in which the sink is stopped at a message
+  std::uint64_t missed = 0;  // messages that a sink has passed without writing or refusing them
 };
 
 }  // namespace queen::postgres

@@ -21,7 +21,7 @@ BOOST_DESCRIBE_STRUCT(CopyStatus, (), (tables_done, tables, table, rows, rows_es
 BOOST_DESCRIBE_STRUCT(SlotStatus, (), (lag_bytes, bounded))
 BOOST_DESCRIBE_STRUCT(Status, (),
                       (phase, since_us, error, errors, messages, slot, copy, snapshot_rows, rejected, skipped,
-                       dead_letters, held, removed_unread))
+                       dead_letters, held, missed))
 BOOST_DESCRIBE_STRUCT(ConnectorReport, (), (tenant, name, is_source, version, status))
 
 namespace {

@@ -24,7 +24,7 @@ SinkStatusView sink_status_view(const Status& status) {
   out.skipped = status.skipped;
   out.dead_letters = status.dead_letters;
   out.held = status.held;
-  out.removed_unread = status.removed_unread;
+  out.missed = status.missed;
   return out;
 }
 

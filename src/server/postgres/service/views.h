@@ -51,10 +51,11 @@ struct SinkStatusView : ConnectorStatusBase {
   static constexpr std::array kFields{
       wire::field("skipped", "Messages that had been written before."),
       wire::field("held", "Partitions in which the sink is stopped at a message."),
-      wire::field("removed_unread", "Messages that were removed before the sink read them.")};
-  std::uint64_t skipped = 0, dead_letters = 0, held = 0, removed_unread = 0;
+      wire::field("missed",
+                  "Messages that the sink's group has passed, and of which its database has no record.")};
+  std::uint64_t skipped = 0, dead_letters = 0, held = 0, missed = 0;
 };
-BOOST_DESCRIBE_STRUCT(SinkStatusView, (ConnectorStatusBase), (skipped, dead_letters, held, removed_unread))
+BOOST_DESCRIBE_STRUCT(SinkStatusView, (ConnectorStatusBase), (skipped, dead_letters, held, missed))
 
 // It leaves out the keys of rows and the marks that a pointer has.
 struct SourcePointerView {

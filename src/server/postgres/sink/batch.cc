@@ -44,7 +44,7 @@ class BatchWriter {
   struct Changes {
     std::vector<SinkMessage> messages;
     std::vector<ProgressRow> progress;
-    std::uint64_t removed_unread = 0;
+    std::uint64_t missed = 0;
   };
 
   // The first half is finished before the second begins, and a refused message ends its partition's part in
@@ -90,12 +90,12 @@ class BatchWriter {
     if (!stored) co_return stored.error();
 
     ProgressRow row{.partition = partition, .progress = std::move(stored->front())};
-    const std::uint64_t removed_unread = removed_before(item, row.progress);
+    const std::uint64_t missed = missed_before(item, row.progress);
     if (!leased.undated) row.progress.see(item.message->offset, item.message->ts_us);
     const Attempt committed = co_await database_.commit({}, {&row, 1});
     if (!committed) co_return committed.error();
     if (*committed) co_return ConnectorError{Code::progress_table, (*committed)->reason};
-    count_removed(removed_unread);
+    count_missed(missed);
 
     const bool has_room = leased.redriven || row.progress.applied.ranges() < kAppliedRangesMax;
     const bool holds = settings_.mode == SinkMode::cdc || !has_room;
@@ -134,7 +134,7 @@ class BatchWriter {
     for (const Item& item : items) ++item.leased->done;
     context_.status.messages += changes.messages.size();
     context_.status.skipped += items.size() - changes.messages.size();
-    count_removed(changes.removed_unread);
+    count_missed(changes.missed);
     co_return committed;
   }
 
@@ -145,7 +145,7 @@ class BatchWriter {
       const SinkPartition* partition = &item.leased->partition;
       if (out.progress.empty() || out.progress.back().partition != partition) {
         out.progress.push_back({.partition = partition, .progress = stored[out.progress.size()]});
-        out.removed_unread += removed_before(item, out.progress.back().progress);
+        out.missed += missed_before(item, out.progress.back().progress);
       }
       if (!admit(item, out.progress.back().progress)) continue;
 
@@ -170,20 +170,23 @@ class BatchWriter {
                                 : progress.admit(message.offset, message.ts_us);
   }
 
-  // Returns how many offsets before the message the sink has never met, and the log no longer has.
-  static std::uint64_t removed_before(const Item& item, const Progress& progress) {
+  // Returns how many offsets before the message will not be delivered, although the progress row has no
+  // record of them. The log no longer has them, or the group has passed them: by a seek, or with an ack for a
+  // commit that the database has lost since.
+  static std::uint64_t missed_before(const Item& item, const Progress& progress) {
     const LeasedPartition& leased = *item.leased;
     if (leased.redriven || (progress.last_offset < 0 && !leased.owed_from_start)) return 0;
 
-    const std::int64_t end = std::min(static_cast<std::int64_t>(item.message->offset), leased.log_start);
-    return static_cast<std::uint64_t>(std::max<std::int64_t>(end - 1 - progress.last_offset, 0));
+    const std::int64_t last_removed =
+        std::min(static_cast<std::int64_t>(item.message->offset), leased.log_start) - 1;
+    const std::int64_t last_passed = std::max(last_removed, leased.committed);
+    return static_cast<std::uint64_t>(std::max<std::int64_t>(last_passed - progress.last_offset, 0));
   }
 
-  void count_removed(std::uint64_t messages) {
+  void count_missed(std::uint64_t messages) {
     if (messages == 0) return;
-    if (context_.status.removed_unread == 0)
-      context_.log.warn("sink_removed_unread", {{"messages", messages}});
-    context_.status.removed_unread += messages;
+    if (context_.status.missed == 0) context_.log.warn("sink_missed", {{"messages", messages}});
+    context_.status.missed += messages;
   }
 
   Context& context_;

@@ -17,6 +17,7 @@ struct LeasedPartition {
   SinkPartition partition;
   std::span<const query::Message> messages;  // not empty; ascending
   std::int64_t log_start = 0;                // the first offset that the partition retains
+  std::int64_t committed = -1;               // the last offset that the group has settled
   bool owed_from_start = false;              // the group subscribed before the partition was created
   bool redriven = false;
   // The messages may be copies from dead letters, whose time is that of their failure.

@@ -182,6 +182,7 @@ std::vector<LeasedPartition> SinkQueue::describe(const SinkLease& lease) const {
         {.partition = {.uuid = partition->uuid, .pid = claim.pid.value, .name = claim.partition.str()},
          .messages = part.messages,
          .log_start = partition->log_start,
+         .committed = row->committed,
          .owed_from_start = group->row && group->row->registered_at <= partition->created_at,
          .redriven = row->on_redriven(),
          .undated = row->on_redriven() && claim.cold});

@@ -12,8 +12,7 @@
 //   1. Pop.
 //   2. Begin, and lock the progress rows of the popped partitions, in the order of their ids.
 //   3. For each message: if it is newer than the row, remove its offset and all above from `applied`. Then
-//   skip it
-//      if `applied` has its offset, and otherwise write it and add the offset.
+//      skip it if `applied` has its offset, and otherwise write it and add the offset.
 //   4. Commit the messages together with the rows, durably.
 //   5. Ack.
 //
@@ -35,7 +34,8 @@
 // held instead (holds.h), because a redrive would write an old row over a newer one.
 //
 // A database that loses commits, as a lagging standby does when it is promoted, loses rows and progress
-// together. The broker has the acks, so it delivers nothing again until an operator seeks back.
+// together. The broker has the acks, so it delivers nothing again until an operator seeks back. The sink
+// reports the gap between the row and the group's cursor with the partition's next message.
 #include "postgres/sink/sink.h"
 
 #include <fmt/format.h>

@@ -15,7 +15,7 @@
     { label: 'Already applied', value: count(status.skipped) },
     { label: 'Dead letters', value: count(status.deadLetters), tone: !!status.deadLetters && 'warn' },
     { label: 'Held partitions', value: count(status.held), tone: !!status.held && 'bad' },
-    { label: 'Removed unread', value: count(status.removedUnread), tone: !!status.removedUnread && 'bad' },
+    { label: 'Missed', value: count(status.missed), tone: !!status.missed && 'bad' },
   ]}
 />
 <p>

@@ -83,7 +83,7 @@ void add_connector_counts(JsonObject& facts, JsonView status) {
                                      {"Already applied", "skipped"},
                                      {"Dead letters", "deadLetters"},
                                      {"Held partitions", "held"},
-                                     {"Removed unread", "removedUnread"}})
+                                     {"Missed", "missed"}})
     if (status[field].integer() > 0) facts.add(label, status[field].integer());
 }
 
