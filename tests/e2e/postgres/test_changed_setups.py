@@ -108,11 +108,27 @@ def test_a_table_that_comes_back_is_not_copied_with_changes_from_before(source, 
     wait_until(lambda: database.value("SELECT count(*) FROM pg_publication_tables") == 1)
     source.wait_error("refused")
     database.sql("UPDATE counters SET value = 2")
-    source.put(table("others"), table("counters"))
+    source.put(table("others"), table("counters", queue="again"))
     source.wait_error("refused")
     configure(broker, "others", maxSize=1000)
 
-    assert source.all_events("counters")[-1]["after"] == {"id": 1, "value": 2}
+    assert source.all_events("again")[-1]["after"] == {"id": 1, "value": 2}
+
+
+def test_a_table_that_comes_back_to_its_queue_needs_a_resync(source, broker, database):
+    database.sql("CREATE TABLE others (id int PRIMARY KEY)")
+    source.start(table("others"), table("counters"))
+    source.start(table("others"))
+    wait_until(lambda: database.value("SELECT count(*) FROM pg_publication_tables") == 1)
+    database.sql("INSERT INTO others VALUES (1); UPDATE counters SET id = 2")
+    source.catch_up()
+
+    source.put(table("others"), table("counters"))
+    assert "lacks its changes" in source.wait_error("publication")["message"]
+
+    resync_connector(broker, "shop")
+    source.wait_phase("streaming")
+    assert [event["key"]["id"] for event in source.all_events("counters")] == [1, 2]
 
 
 def test_a_copy_that_waits_for_a_transaction_says_so(source, database):

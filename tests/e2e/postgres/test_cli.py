@@ -96,6 +96,9 @@ def test_the_options_of_a_source_reach_its_document(ctl):
     assert tables("--table", "a", "--partition-by", "x, y")[0]["partitionBy"] == ["x", "y"]
     assert tables("--table", "a", "--partition-by", "single")[0]["partitionBy"] == "single"
 
+    replaced = ctl("connector", "source", "shop", NOWHERE, "--check=false", "--replace", "--table", "c")
+    assert "no longer follows public.a" in replaced.stderr
+
     assert "--replace" in ctl.error("connector", "source", "shop", NOWHERE, "--table", "b")
     assert "--table or --outbox" in ctl.error("connector", "source", "other", NOWHERE)
     assert "need --table" in ctl.error("connector", "source", "other", NOWHERE, "--outbox", "c", "--hash", 2)

@@ -31,6 +31,17 @@ std::string layout_json(const PartitionBy& layout) {
   return R"("key")";
 }
 
+// Returns the layout with which the table's queue has got its events, or nullopt if it has none of them.
+std::optional<std::string> recorded_layout(const Context& context, const SourceTable& table) {
+  const auto row = find_connector_row(context.broker, context.tenant, layout_key(table));
+  if (table.outbox || !row) return std::nullopt;
+
+  const auto queue = context.broker.queries().state().queue_options(context.tenant, table.queue);
+  const bool is_same_queue = queue && queue->created_at <= row->updated;
+  if (!is_same_queue) return std::nullopt;
+  return std::string(row->value);
+}
+
 }  // namespace
 
 machine::KvOp record_layout(const SourceTable& table) {
@@ -38,18 +49,24 @@ machine::KvOp record_layout(const SourceTable& table) {
 }
 
 Done check_layout_is_kept(const Context& context, const SourceTable& table) {
-  const auto row = find_connector_row(context.broker, context.tenant, layout_key(table));
-  if (table.outbox || !row || row->value == layout_json(table.partition_by)) return {};
-
-  const auto queue = context.broker.queries().state().queue_options(context.tenant, table.queue);
-  const bool is_same_queue = queue && queue->created_at <= row->updated;
-  if (!is_same_queue) return {};
+  const auto layout = recorded_layout(context, table);
+  if (!layout || *layout == layout_json(table.partition_by)) return {};
 
   return ConnectorError{
       Code::partition_by,
       fmt::format("queue {} has got the events of {} with the partitionBy {}, and with another they "
                   "would lose their order; set that again, or give the table another queue",
-                  table.queue, table.table.text(), row->value)};
+                  table.queue, table.table.text(), *layout)};
+}
+
+Done check_is_new_to_queue(const Context& context, const SourceTable& table) {
+  if (!recorded_layout(context, table)) return {};
+
+  return ConnectorError{
+      Code::publication,
+      fmt::format("queue {} has earlier events of {}, and lacks its changes since then, among them deleted "
+                  "rows; give the table another queue, or resync the connector",
+                  table.queue, table.table.text())};
 }
 
 }  // namespace queen::postgres

@@ -259,8 +259,20 @@ class Start {
     return {};
   }
 
+  // A pointer without tables begins an epoch, by which consumers can tell its events from earlier ones.
+  Done check_added_tables() const {
+    if (pointer_->tables.empty()) return {};
+
+    for (const SourceTable& table : settings_.tables) {
+      if (find_followed(*pointer_, table) != nullptr) continue;
+      if (auto done = check_is_new_to_queue(context_, table); !done) return done;
+    }
+    return {};
+  }
+
   // Publishes the tables, and lists them as the pointer should.
   Task<Done> follow_tables() {
+    if (auto done = check_added_tables(); !done) co_return done;
     if (auto done = co_await database_.publish(); !done) co_return done;
     auto tables = co_await database_.tables();
     if (!tables) co_return tables.error();

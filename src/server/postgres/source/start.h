@@ -12,7 +12,7 @@
 //   slot_invalidated   the server has removed WAL that the slot needs
 //   slot_ahead         the slot is beyond the pointer: the broker was restored, or another has read the slot
 //   system_changed     the server is not the one of the pointer; see also stream_position.h
-//   publication        a table is not the one of the pointer, or has been out of the publication
+//   publication        a table is not the one of the pointer, or has left the publication or the source
 //
 // Why it is safe. A source confirms only what its pointer has, so its own slot is never beyond it. The slot
 // is compared once the stream has started, when no other reader can move it any more.

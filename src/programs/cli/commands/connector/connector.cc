@@ -1,6 +1,8 @@
 // `queenctl connector`: PostgreSQL sources and sinks.
 #include <fmt/format.h>
 
+#include <set>
+
 #include "cli/commands/connector/document.h"
 #include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
@@ -33,6 +35,15 @@ Outcome report_started_connector(Invocation& in, const std::string& path, const 
   return {};
 }
 
+void note_dropped_tables(Output& out, JsonView before, JsonView after) {
+  std::set<std::string> kept;
+  for (const JsonView table : after["source.tables"].elements()) kept.insert(table["table"].text());
+
+  for (const JsonView table : before["source.tables"].elements())
+    if (const std::string name = table["table"].text(); !kept.contains(name))
+      out.note(fmt::format("The source no longer follows {}.", name));
+}
+
 Outcome create_connector(Invocation& in, const Expected<std::string>& document) {
   const std::string name = *in.text("NAME");
   const auto path = connector_path(name);
@@ -57,6 +68,8 @@ Outcome create_connector(Invocation& in, const Expected<std::string>& document) 
 
   const auto body = in.call({.method = "PUT", .path = *path, .body = *document, .retry = Retry::idempotent});
   if (!body) return body.error();
+
+  if (stored->ok()) note_dropped_tables(in.out(), JsonView(stored->body), JsonView(*body));
   return report_started_connector(in, *path, *body, (stored->ok() ? "Replaced " : "Created ") + name);
 }
 
