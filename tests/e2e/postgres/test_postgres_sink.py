@@ -3,6 +3,7 @@
 import contextlib
 import json
 import random
+import re
 import time
 
 import pytest
@@ -532,6 +533,10 @@ def test_cdc_holds_a_partition_until_the_cause_is_removed_or_the_event_is_skippe
     assert "offset 1" in message
     assert "77777" not in message
     assert "secret" not in message
+    lookup, skip = re.findall("`(.*?)`", message)
+    assert database.value(lookup) == "secret"
+    assert skip == "queenctl partition skip q PARTITION --cg pg-out --offset 1"
+
     push(broker, "q", event("c", 2, after={"n": 2}), partition="other")
     wait_rows(database, "TABLE t ORDER BY id", [(1, 1), (2, 2)])
     time.sleep(3)  # longer than a lease, and than the first delays

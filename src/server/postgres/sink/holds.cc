@@ -39,15 +39,24 @@ Task<Done> SinkHolds::add(SinkLease& lease) {
             .delay_us = delay_us,
             .retry_at_us = context_.clock().mono_us() + delay_us};
 
-    // The partition's name is left out, because it is the key of a row.
     context_.status.held = holds_.size();
-    context_.report(
-        {Code::statement,
-         fmt::format("the partition with the id {} is held at offset {}, because {}. Remove the cause, and "
-                     "it continues by itself; or pass the message with `queenctl partition skip`",
-                     pid.value, offset, leased.reason)});
+    context_.report(error_of(leased, offset));
   }
   co_return {};
+}
+
+// The partition's name is left out, because it is the key of a row.
+ConnectorError SinkHolds::error_of(const LeasedPartition& leased, std::int64_t offset) const {
+  const std::string lookup =
+      fmt::format("SELECT partition FROM {} WHERE sink = '{}' AND partition_uuid = '{}'",
+                  settings_.progress_table.text(), context_.name, leased.partition.uuid.str());
+  const std::string skip = fmt::format("queenctl partition skip {} PARTITION --cg {} --offset {}",
+                                       settings_.queue, settings_.consumer_group, offset);
+
+  return {Code::statement,
+          fmt::format("a partition is held at offset {}, because {}. Remove the cause, and it continues by "
+                      "itself. To pass the message instead, get the partition's name with `{}`, and run `{}`",
+                      offset, leased.reason, lookup, skip)};
 }
 
 std::map<Uuid, std::vector<Pid>> SinkHolds::review() {

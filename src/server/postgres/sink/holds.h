@@ -15,7 +15,8 @@ namespace queen::postgres {
 // Shared by the workers of a run, on its executor. It keeps Status::held, and reports each hold as an error.
 class SinkHolds {
  public:
-  SinkHolds(Context& context, SinkQueue& queue) : context_(context), queue_(queue) {}
+  SinkHolds(Context& context, const SinkSettings& settings, SinkQueue& queue)
+      : context_(context), settings_(settings), queue_(queue) {}
 
   bool empty() const { return holds_.empty(); }
 
@@ -35,10 +36,12 @@ class SinkHolds {
     std::int64_t retry_at_us = 0;  // monotonic
   };
 
+  ConnectorError error_of(const LeasedPartition& leased, std::int64_t offset) const;
   // Forgets the holds that have ended, and returns the partitions whose delay is over, by their leases.
   std::map<Uuid, std::vector<Pid>> review();
 
   Context& context_;
+  const SinkSettings& settings_;
   SinkQueue& queue_;
   std::map<Pid, Hold> holds_;
 };

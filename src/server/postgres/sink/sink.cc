@@ -194,7 +194,7 @@ class SinkRun {
   const std::shared_ptr<broker::HeldAccount> memory_ =
       context_.broker.admin().held_memory().account(context_.tenant);
   SinkQueue queue_{context_, settings_};
-  SinkHolds holds_{context_, queue_};
+  SinkHolds holds_{context_, settings_, queue_};
   std::int64_t next_layout_check_us_ = INT64_MIN;
   Done result_;
 };
