@@ -21,7 +21,14 @@ std::vector<Option> bucket_options() {
 Result<LakeSettings> lake_settings(config::Sources sources, std::string tenant, std::string queue) {
   config::Reader in(std::move(sources));
   const sink::UnitSettings unit = sink::read_lake_location(in);
+  const bool names_lake =
+      in["QUEEN_LAKE_DIR"].is_set() || in["QUEEN_S3_BUCKET"].is_set() || in["QUEEN_S3_ENDPOINT"].is_set();
+  if (!names_lake)
+    return Error{Errc::invalid,
+                 "say where the lake is: give --lake with a directory or s3://BUCKET/PREFIX, as for "
+                 "queen, or set the node's QUEEN_S3_* variables"};
   if (!in.status()) return in.status().error();
+
   LakeSettings out{
       sink::client_settings(unit, {}), {unit.prefix, std::move(tenant), std::move(queue)}, unit.sink, {}};
   out.client.ca_file = in.other("SSL_CERT_FILE");

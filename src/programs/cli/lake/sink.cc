@@ -192,7 +192,7 @@ std::optional<std::string> drop_column(const Invocation& in, JsonView current, C
 std::optional<std::string> restore_column(const Invocation& in, JsonView, ColumnLists& lists) {
   const auto entry = find_entry(lists.ignored, "", *in.text("POINTER"));
   if (entry == lists.ignored.end())
-    return fmt::format("{} is not ignored; `queenctl lake columns` lists those that are",
+    return fmt::format("{} is not an ignored pointer, such as /address; `queenctl lake columns` lists those",
                        *in.text("POINTER"));
   lists.ignored.erase(entry);
   return std::nullopt;

@@ -84,6 +84,10 @@ TEST(LakeSettings, NameTheVariableThatIsMissingOrWrong) {
   EXPECT_THAT(read(variables).error().what, HasSubstr("QUEEN_S3_ENDPOINT=store has no scheme"));
 }
 
+TEST(LakeSettings, NameTheOptionIfNothingIsSet) {
+  EXPECT_THAT(read({}).error().what, HasSubstr("give --lake"));
+}
+
 TEST(LakeSettings, IgnoreSinkTuningVariables) {
   auto variables = all();
   variables["QUEEN_S3_THREADS"] = "many";
