@@ -137,7 +137,9 @@ void request_cold_reads(const AckContext& context, const AckTarget& target) {
     return request_copies(context, target);
   }
 
-  if (cursor.on_redriven()) return;
+  // A client can set the cursor beyond the end of the partition, up to the largest offset.
+  if (cursor.on_redriven() || cursor.committed >= target.partition.last_offset) return;
+
   const std::int64_t from = cursor.committed + 1;
   const std::int64_t to = cursor.committed + context.cycle.bounds.ack_cold_messages;
   request_read(context,
