@@ -252,7 +252,7 @@ Status check_sibling_ids(std::span<const Column> current, std::span<const Column
 
 // Returns the columns with the ids that revision 0 leaves out.
 std::vector<Column> with_ids(const Columns& columns) {
-  std::vector<Column> out = columns;
+  std::vector<Column> out(columns.begin(), columns.end());
   for (std::size_t i = 0; i < out.size(); ++i) out[i].id = columns.field_id(i);
   return out;
 }

@@ -48,7 +48,8 @@ std::string text_member(const JsonValue& object, std::string_view name) {
 // Returns false if the schema has no logical type that needs its own treatment.
 bool set_logical_type(const JsonValue& schema, ConnectType& type) {
   const std::string name = text_member(schema, "name");
-  if ((type.time = connect_time_count(name))) {
+  type.time = connect_time_count(name);
+  if (type.time) {
     type.leaf = schema_leaf(column_type_of(type.time->form));
   } else if (name == kZonedTimestamp) {
     type.leaf = schema_leaf(ColumnType::timestamp);
@@ -103,6 +104,7 @@ Column describe_type(const ConnectType& type) {
   if (type.leaf.type == ColumnType::map) return schema_map(describe_type(type.parts.front()));
 
   std::vector<Column> fields;
+  fields.reserve(type.parts.size());
   for (const ConnectType& part : type.parts) fields.push_back(schema_field(part.key, describe_type(part)));
   return schema_struct(std::move(fields));
 }
@@ -119,7 +121,7 @@ std::optional<std::string> logical_text(const ConnectType& type, const JsonValue
   }
 
   // Four bytes with a large scale would take a thousand digits.
-  constexpr std::int64_t kContentScaleMax = 2 * kDecimalDigitsMax;
+  constexpr std::int64_t kContentScaleMax = std::int64_t{2} * kDecimalDigitsMax;
   const auto scale = type.has_variable_scale ? integer_of(member_of(value, "scale")) : type.scale;
   const auto encoded = string_of(type.has_variable_scale ? member_of(value, "value") : value);
   const auto unscaled = encoded ? base64_decode(*encoded) : std::nullopt;

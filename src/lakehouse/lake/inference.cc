@@ -162,6 +162,7 @@ class Growth {
   void grow_fields(std::vector<Column>& fields, const Shape& shape, const Place& place,
                    NewFields new_fields = NewFields::yes) {
     std::vector<std::pair<std::size_t, const std::string*>> keys;
+    keys.reserve(shape.members.size());
     for (const auto& [key, member] : shape.members) keys.emplace_back(member.position, &key);
     std::ranges::stable_sort(keys, {}, &decltype(keys)::value_type::first);
 

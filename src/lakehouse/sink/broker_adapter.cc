@@ -227,6 +227,7 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     auto listed = query::KvReads(broker_.queries().state()).list(tenant_, query, 0);
 
     std::vector<std::string> documents;
+    documents.reserve(listed.rows.size());
     for (auto& found : listed.rows) documents.push_back(std::move(found.row.value));
     return documents;
   }

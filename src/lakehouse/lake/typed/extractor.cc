@@ -71,6 +71,7 @@ void Extractor::compile_fields(Node& parent, std::span<const Column> fields) {
 
 void Extractor::compile_pointers(Node& parent) {
   std::vector<std::string_view> pointers;
+  pointers.reserve(parent.fields.size());
   for (const Node& field : parent.fields) pointers.push_back(field.column->pointer);
 
   for (Node& field : parent.fields) {

@@ -105,7 +105,7 @@ Task<std::optional<RunStop>> load_trees(QueueContext& context, Lease& lease, Res
   std::optional<Intent>& intent = out.point.intent;
   const bool is_pending = intent && intent->bounds.k == (pointer ? pointer->k : 0) + 1;
   std::optional<int> tree = is_pending ? intent->tree : std::nullopt;
-  if (out.maintenance && out.maintenance->tree) tree = *out.maintenance->tree;
+  if (out.maintenance && out.maintenance->tree) tree = out.maintenance->tree;
   if (!tree) co_return std::nullopt;
 
   auto row = co_await read_tree_row(context, lease, *tree);

@@ -233,7 +233,7 @@ Result<Intent> parse_intent(std::string_view json) {
   out.identity_columns = in->identity_columns.has_value();
   if (in->decoding) out.decoding = *in->decoding;
   if (in->columns) out.columns = in->columns->text;
-  if (in->tree) out.tree = *in->tree;
+  out.tree = in->tree;
   return out;
 }
 

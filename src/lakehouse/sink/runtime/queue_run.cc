@@ -537,7 +537,9 @@ Task<bool> QueueRun::log_has_buffered_records() {
     if (!page->next) break;
     request.after = *page->next;
   }
-  co_return unconfirmed.empty();
+
+  const bool all_confirmed = unconfirmed.empty();
+  co_return all_confirmed;
 }
 
 Task<void> QueueRun::finish_drain() {

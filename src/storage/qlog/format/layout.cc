@@ -45,9 +45,10 @@ LogId Layout::of_partition(LogId queue_id, Pid pid) const {
 }
 
 std::vector<LogId> Layout::all_of(LogId queue_id) const {
+  const std::uint64_t count = shards > 0 ? 1 : lanes;
   std::vector<LogId> logs;
-  for (std::uint64_t lane = 0; lane < (shards > 0 ? 1 : lanes); ++lane)
-    logs.push_back(of_partition(queue_id, Pid{lane}));
+  logs.reserve(count);
+  for (std::uint64_t lane = 0; lane < count; ++lane) logs.push_back(of_partition(queue_id, Pid{lane}));
   return logs;
 }
 
