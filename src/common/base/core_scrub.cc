@@ -1,3 +1,10 @@
+// A copy of a secret may be partial. The allocator overwrites the start of a freed block, and a vector
+// register that memcpy has used holds 16 to 64 bytes from anywhere in the secret. So the search is for runs
+// of bytes that memory has in common with a secret.
+//
+// Memory is read once for all secrets. At every fourth byte, the next five, a probe, are looked up in a
+// filter of all five-byte parts of the secrets. Every run of eight bytes contains a probe. A probe that a
+// secret has is then extended in both directions.
 #include "base/core_scrub.h"
 
 #include <fcntl.h>
@@ -8,6 +15,7 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
+#include <bitset>
 #include <cerrno>
 #include <csignal>
 #include <cstdint>
@@ -22,7 +30,10 @@ namespace {
 constexpr std::size_t kSettingSlots = 128, kTransientSlots = 64;
 constexpr std::size_t kSecretBytesMin = 8;
 constexpr std::size_t kSecretBytesMax = 256;
-constexpr std::size_t kSplitThresholdBytes = 24;        // longer secrets are matched by halves
+constexpr std::size_t kRunBytesMin = 16;  // a shorter secret must match as a whole
+constexpr std::size_t kProbeBytes = 5, kProbeStride = 4;
+static_assert(kProbeBytes + kProbeStride - 1 <= kSecretBytesMin);
+constexpr int kFilterIndexBits = 20;
 constexpr std::uint64_t kRegionBytesMax = 64ULL << 30;  // larger regions are sanitizer shadow memory
 constexpr std::uint64_t kPageBytesMin = 4096, kPageBytesMax = 64 << 10;
 constexpr int kUnreadablePagesMax = 1024;
@@ -49,6 +60,7 @@ struct SecretRing {
 SecretRing g_settings{0, kSettingSlots}, g_transient{kSettingSlots, kTransientSlots};
 std::mutex g_mutex;  // serializes writers of g_secrets and the rings; the signal handler reads without it
 char g_window[64 << 10];
+std::bitset<std::size_t{1} << kFilterIndexBits> g_filter;
 std::atomic<int> g_parked{0};
 std::atomic<bool> g_dying{false};
 const int kParkSignal = SIGRTMAX - 1;
@@ -62,11 +74,39 @@ unsigned char at(const Secret& secret, std::size_t index) {
   return static_cast<unsigned char>(secret.masked[index] ^ kMask);
 }
 
-// Returns true if `text` starts with bytes [from, to) of `secret`.
-bool matches(const char* text, const Secret& secret, std::size_t from, std::size_t to) {
-  for (std::size_t i = from; i < to; ++i)
-    if (static_cast<unsigned char>(text[i - from]) != at(secret, i)) return false;
-  return true;
+// Returns how many bytes at the start of `text` equal those of `secret` from `index` on.
+std::size_t common_prefix(std::string_view text, const Secret& secret, std::size_t index) {
+  std::size_t length = 0;
+  while (length < text.size() && index + length < secret.size &&
+         static_cast<unsigned char>(text[length]) == at(secret, index + length))
+    ++length;
+  return length;
+}
+
+// Returns how many bytes at the end of `text` equal those of `secret` before `index`.
+std::size_t common_suffix(std::string_view text, const Secret& secret, std::size_t index) {
+  std::size_t length = 0;
+  while (length < text.size() && length < index &&
+         static_cast<unsigned char>(text[text.size() - 1 - length]) == at(secret, index - 1 - length))
+    ++length;
+  return length;
+}
+
+std::uint64_t probe_at(const char* text) {
+  std::uint64_t probe = 0;
+  std::memcpy(&probe, text, kProbeBytes);
+  return probe;
+}
+
+std::uint64_t probe_at(const Secret& secret, std::size_t index) {
+  char plain[kProbeBytes];
+  for (std::size_t i = 0; i < kProbeBytes; ++i) plain[i] = static_cast<char>(at(secret, index + i));
+  return probe_at(plain);
+}
+
+// Multiplicative hashing (Knuth, The Art of Computer Programming, section 6.4).
+std::size_t filter_index(std::uint64_t probe) {
+  return (probe * 0x9E37'79B9'7F4A'7C15) >> (64 - kFilterIndexBits);
 }
 
 // Parses a hexadecimal number and advances `text` past it.
@@ -84,8 +124,13 @@ std::uint64_t read_hex(const char*& text, const char* end) {
 class Scrubber {
  public:
   // With /proc/self/mem, accessing a concurrently unmapped page returns an error instead of SIGSEGV.
-  Scrubber() : memory_(::open("/proc/self/mem", O_RDWR | O_CLOEXEC)) {}
+  Scrubber() : memory_(::open("/proc/self/mem", O_RDWR | O_CLOEXEC)) {
+    for (const Secret& secret : g_secrets)
+      for (std::size_t index = 0; index + kProbeBytes <= secret.size; ++index)
+        g_filter[filter_index(probe_at(secret, index))] = true;
+  }
   ~Scrubber() {
+    g_filter.reset();  // the secrets could be pieced together from it
     std::memset(g_window, 0, sizeof g_window);
     if (memory_ >= 0) ::close(memory_);
   }
@@ -113,36 +158,51 @@ class Scrubber {
         continue;
       }
       const auto size = static_cast<std::size_t>(got);
-      for (const Secret& secret : g_secrets)
-        if (secret.size != 0) search(from, size, secret);
-      // Windows overlap so that a secret spanning a boundary is found.
-      const bool last = from + size >= to;
-      if (last || size <= kSecretBytesMax) return;
-      from += size - kSecretBytesMax;
+
+      // Windows overlap, so that each run lies wholly in the window that has its first probe.
+      const bool is_last = from + size >= to || size <= kSecretBytesMax + kProbeStride;
+      const std::size_t probes_end = is_last ? size : size - kSecretBytesMax;
+      search(from, {g_window, size}, probes_end);
+      if (is_last) return;
+      from += probes_end - kProbeStride;
     }
   }
 
  private:
-  void search(std::uint64_t base, std::size_t size, const Secret& secret) {
-    // Copies may be partial: the allocator overwrites the start of a freed block, and a spilled vector
-    // register holds only 16 or 32 bytes.
-    const std::size_t middle = secret.size / 2;
-    if (secret.size < kSplitThresholdBytes) return find(base, size, secret, 0, secret.size);
-    find(base, size, secret, 0, middle);
-    find(base, size, secret, middle, secret.size);
+  // `window` is g_window, which has been read from the address `base`.
+  void search(std::uint64_t base, std::string_view window, std::size_t probes_end) {
+    // Much of the memory repeats one value, which must not be slow if the filter happens to let it pass.
+    std::uint64_t last_false_hit = UINT64_MAX;
+
+    for (std::size_t offset = 0; offset < probes_end && offset + kProbeBytes <= window.size();
+         offset += kProbeStride) {
+      const std::uint64_t probe = probe_at(window.data() + offset);
+      if (probe == last_false_hit || !g_filter[filter_index(probe)]) continue;
+      if (!scrub_around(base, window, offset)) last_false_hit = probe;
+    }
   }
 
-  void find(std::uint64_t base, std::size_t size, const Secret& secret, std::size_t from, std::size_t to) {
-    const std::size_t length = to - from;
-    const char* next = g_window;
-    const char* const end = g_window + size;
-    while (static_cast<std::size_t>(end - next) >= length) {
-      next = static_cast<const char*>(
-          std::memchr(next, at(secret, from), static_cast<std::size_t>(end - next) - length + 1));
-      if (next == nullptr) return;
-      if (matches(next, secret, from, to)) overwrite(base, static_cast<std::size_t>(next - g_window), length);
-      ++next;
+  // Overwrites the longest run around the probe at `offset`, if one is long enough. Returns whether any
+  // secret has that probe.
+  bool scrub_around(std::uint64_t base, std::string_view window, std::size_t offset) {
+    bool has_probe = false;
+    std::size_t longest_start = 0, longest_length = 0;
+    for (const Secret& secret : g_secrets) {
+      for (std::size_t index = 0; index + kProbeBytes <= secret.size; ++index) {
+        const std::size_t after = common_prefix(window.substr(offset), secret, index);
+        if (after < kProbeBytes) continue;
+        has_probe = true;
+
+        const std::size_t before = common_suffix(window.substr(0, offset), secret, index);
+        const std::size_t length = before + after;
+        if (length < std::min(kRunBytesMin, secret.size) || length <= longest_length) continue;
+        longest_start = offset - before;
+        longest_length = length;
+      }
     }
+
+    if (longest_length > 0) overwrite(base, longest_start, longest_length);
+    return has_probe;
   }
 
   void overwrite(std::uint64_t base, std::size_t offset, std::size_t length) {
@@ -227,7 +287,7 @@ void on_fatal_signal(int number) {
 
 void add_piece(SecretRing& ring, std::string_view piece) {
   for (const Secret& known : std::span(g_secrets).first(ring.first + ring.size))
-    if (known.size == piece.size() && matches(piece.data(), known, 0, known.size)) return;
+    if (known.size == piece.size() && common_prefix(piece, known, 0) == known.size) return;
   Secret& slot = g_secrets[ring.first + ring.added++ % ring.size];
   slot.size = 0;
   for (std::size_t i = 0; i < piece.size(); ++i)

@@ -14,8 +14,8 @@ void register_secret(std::string_view secret);
 // never displace a secret of the settings.
 void register_transient_secret(std::string_view secret);
 
-// Overwrites registered secrets in all private writable memory and returns the number of matches. The halves
-// of a secret of 24 bytes or more match separately. Async-signal-safe; other threads may be running.
+// Overwrites registered secrets in all private writable memory and returns the number of matches. Any 16
+// consecutive bytes of a piece match too. Async-signal-safe; other threads may be running.
 std::size_t scrub_secrets();
 
 // Installs handlers for the signals that dump core, except SIGBUS, which suspend other threads, scrub any

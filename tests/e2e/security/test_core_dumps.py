@@ -38,6 +38,7 @@ def test_long_and_unused_secret_settings_are_in_no_core_dump(make_broker, cores,
     }
     core = core_of(make_broker(**settings, JWT_ENABLED="false").start(), cores, number)
     assert b"JWT_SECRET=" in core
-    assert [
-        name for name, value in settings.items() if value[:20].encode() in core or value[-20:].encode() in core
-    ] == []
+    for name, value in settings.items():
+        # A register of 64 bytes, which may have been spilled, would contain one of these.
+        parts = [value[:20], value[-20:], *(value[start : start + 32] for start in range(0, len(value) - 32, 32))]
+        assert not any(part.encode() in core for part in parts), name

@@ -19,7 +19,7 @@ std::string make_secret(char first) {
 TEST(CoreScrub, OverwritesEveryCopyAndNothingElse) {
   const std::string secret = make_secret('a');
   std::string near_miss(secret);
-  near_miss[0] = near_miss[39] = '!';  // each half differs from the secret by one byte
+  near_miss[15] = near_miss[31] = '!';  // at most 15 bytes in a row are the secret's
   const std::string original(near_miss);
   auto copy = std::make_unique<std::string>("before " + secret + " after");
   // Enough copies that some span a scan window boundary.
@@ -33,16 +33,19 @@ TEST(CoreScrub, OverwritesEveryCopyAndNothingElse) {
   EXPECT_EQ(scrub_secrets(), 0U) << "the secret table must not hold a plaintext copy";
 }
 
-// Simulates a freed block, whose start the allocator overwrites, and a spilled 32-byte register.
+// Simulates a freed block, whose start the allocator overwrites, and spilled registers at every alignment.
 TEST(CoreScrub, OverwritesPartialCopies) {
   const std::string secret = make_secret('A');
-  std::string tail = std::string(16, '\1') + secret.substr(16);
-  std::string head = secret.substr(0, 32);
+  const std::string freed = std::string(16, '\1') + secret.substr(16);
+  std::vector<std::string> spilled;
+  for (std::size_t start = 0; start + 16 <= secret.size(); ++start)
+    spilled.push_back(std::string(start / 2, '.') + secret.substr(start, 16));
   register_secret(secret);
-  const std::string between = secret.substr(16, 4);
-  EXPECT_GE(scrub_secrets(), 4U);
-  EXPECT_EQ(tail, std::string(16, '\1') + between + std::string(20, 'x'));
-  EXPECT_EQ(head.substr(0, 20), std::string(20, 'x'));
+
+  scrub_secrets();
+
+  EXPECT_EQ(freed, std::string(16, '\1') + std::string(24, 'x'));
+  for (const std::string& one : spilled) EXPECT_TRUE(one.ends_with(std::string(16, 'x'))) << one;
 }
 
 TEST(CoreScrub, TransientSecretsDisplaceNoSetting) {
