@@ -49,18 +49,28 @@ class KafkaProducer {
 
   // By default the only error that is allowed is that of a transaction that has timed out.
   bool succeeded(Code code, Code allowed = Code::invalid_producer_epoch) {
+    if (code == Code::producer_fenced && may_fence_itself_) return false;
+
     if (code != Code::none && (code != allowed || (code == Code::invalid_producer_epoch && !name_)))
       harness_.trace.violate("Kafka clients survive faults", "client {} got error {}", client_->endpoint(),
                              static_cast<int>(code));
     return code == Code::none;
   }
 
+  // As in Kafka, the first request of an instance fences all earlier ones. If it got no response, it may
+  // arrive after its own retry. The application then has to start another instance.
   Task<void> init() {
     timeout_ms_ = rng().pick({200, 60'000, 60'000});
-    const kafka::InitProducerIdRequest request{name_, timeout_ms_, id_.id, id_.epoch};
-    const auto response = co_await connection_.ask(request);
-    succeeded(response.error_code, Code::none);
-    id_ = {response.producer_id, response.producer_epoch};
+    while (true) {
+      KafkaClient connection(harness_, *client_);
+      const kafka::InitProducerIdRequest request{name_, timeout_ms_, id_.id, id_.epoch};
+      const auto response = co_await connection.ask(request);
+      if (name_ && id_.id < 0 && connection.timed_out()) may_fence_itself_ = true;
+
+      id_ = {response.producer_id, response.producer_epoch};
+      if (succeeded(response.error_code, Code::none) || !may_fence_itself_) break;
+      id_ = {};
+    }
     sequences_.clear();
   }
 
@@ -193,6 +203,9 @@ class KafkaProducer {
       const auto ended = co_await connection_.ask(request);
       open = succeeded(ended.error_code);
       if (open && request.committed) model_.units[unit_].fate = Fate::stored;
+      // An attempt before the fence may have committed.
+      if (ended.error_code == Code::producer_fenced && request.committed)
+        model_.units[unit_].fate = Fate::unknown;
     }
     if (!open) co_await init();
   }
@@ -203,6 +216,7 @@ class KafkaProducer {
   KafkaClient connection_{harness_, *client_};
   std::optional<std::string> name_;  // its transactional id and its group
   store::Producer id_;
+  bool may_fence_itself_ = false;
   std::int32_t timeout_ms_ = 0;
   std::map<std::pair<std::string, std::int32_t>, std::int32_t> sequences_;
   std::size_t unit_ = 0;
