@@ -99,14 +99,29 @@ Task<void> Resizer::await_rest() {
   for (std::string obstacle; !(obstacle = obstacle_to_rest()).empty();) co_await poll(obstacle);
 }
 
+bool Resizer::is_founded_everywhere(std::size_t group) const {
+  const placement::GroupEntry& entry = stage_.map.groups[group];
+  const auto lacks_copy = [&](SimHost* host) {
+    const placement::Replica* listed = entry.on(host->machine().id());
+    if (listed == nullptr || listed->state != ReplicaState::active) return false;
+    if (host->agent() == nullptr) return true;
+
+    const auto view = host->agent()->view();
+    const placement::NodeReport* node = view->report(view->self);
+    const placement::ReplicaReport* report = node != nullptr ? node->of(group) : nullptr;
+    return report == nullptr || !report->ready;
+  };
+  return entry.founded && std::ranges::none_of(members_, lacks_copy);
+}
+
 Task<void> Resizer::run() {
   for (std::size_t i = 0; i < kFounders; ++i) members_.push_back(&hosts_[i]);
   if (rng_.chance(80)) co_await await_rest();
   for (std::size_t i = kFounders; i < hosts_.size(); ++i) co_await add(hosts_[i]);
-  // A group is founded only by all of its first nodes, so none may be lost before that.
-  while (!std::all_of(stage_.map.groups.begin() + 1, stage_.map.groups.end(),
-                      std::mem_fn(&placement::GroupEntry::founded)))
-    co_await poll("the founding");
+  // A group is founded only by all of its first nodes, and one of them has no vote until it has a copy. So no
+  // node may be lost before that.
+  for (std::size_t group = 1; group < stage_.groups.size(); ++group)
+    while (!is_founded_everywhere(group)) co_await poll("the founding");
   for (const Order order : stage_.plan.placement->orders) {
     ++orders_begun_;
     auto work = order == Order::empty ? empty() : drain(order);

@@ -32,6 +32,7 @@ class Resizer {
   Task<void> await_rest();
   Task<void> poll(std::string what);
   SimHost& choose(Order order);
+  bool is_founded_everywhere(std::size_t group) const;
   bool holds(NodeId id, placement::ReplicaState state) const;
 
   PlacementStage& stage_;
