@@ -204,7 +204,7 @@ Task<void> set_dead_letter_bounds(Turn turn) {
 
 // Without dead letters, only the hold keeps a failed message from being dropped.
 Task<void> set_on_exhausted(Turn turn, bool hold) {
-  const bool dead_letters = !hold || turn.rng().chance(50);
+  const bool dead_letters = turn.rng().chance(50);
   machine::ConfigureCommand body;
   body.texts["onExhausted"] = hold ? "hold" : "advance";
   body.integers = {{"deadLetterQueue", dead_letters}, {"dlqAfterMaxRetries", dead_letters}};
