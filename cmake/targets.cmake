@@ -10,6 +10,8 @@ function(queen_precompile_headers name)
   list(TRANSFORM QUEEN_GROUPS PREPEND ${PROJECT_SOURCE_DIR}/src/ OUTPUT_VARIABLE include_roots)
   foreach(target ${targets})
     add_library(${target} OBJECT ${PROJECT_BINARY_DIR}/empty.cc)
+    # A precompiled header names its files by absolute paths, so ccache must not give it to another checkout.
+    set_property(TARGET ${target} PROPERTY CXX_COMPILER_LAUNCHER "")
     target_include_directories(${target} PRIVATE ${include_roots})
     target_link_libraries(${target} PRIVATE Boost::headers fmt::fmt tl::expected Threads::Threads)
     target_precompile_headers(${target} PRIVATE
