@@ -3,8 +3,11 @@
 // of bytes that memory has in common with a secret.
 //
 // Memory is read once for all secrets. At every fourth byte, the next five, a probe, are looked up in a
-// filter of all five-byte parts of the secrets. Every run of eight bytes contains a probe. A probe that a
+// hash table of all five-byte parts of the secrets. Every run of eight bytes contains a probe. A probe that a
 // secret has is then extended in both directions.
+//
+// A tenant can choose secrets and messages that share a probe in many places, which makes the search slow. So
+// it has a time limit, after which the process exits without a core dump.
 #include "base/core_scrub.h"
 
 #include <fcntl.h>
@@ -15,7 +18,6 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <bitset>
 #include <cerrno>
 #include <csignal>
 #include <cstdint>
@@ -23,6 +25,7 @@
 #include <ctime>
 #include <mutex>
 #include <span>
+#include <utility>
 
 namespace queen {
 namespace {
@@ -33,7 +36,7 @@ constexpr std::size_t kSecretBytesMax = 256;
 constexpr std::size_t kRunBytesMin = 16;  // a shorter secret must match as a whole
 constexpr std::size_t kProbeBytes = 5, kProbeStride = 4;
 static_assert(kProbeBytes + kProbeStride - 1 <= kSecretBytesMin);
-constexpr int kFilterIndexBits = 20;
+constexpr int kBucketBits = 20;
 constexpr std::uint64_t kRegionBytesMax = 64ULL << 30;  // larger regions are sanitizer shadow memory
 constexpr std::uint64_t kPageBytesMin = 4096, kPageBytesMax = 64 << 10;
 constexpr int kUnreadablePagesMax = 1024;
@@ -60,9 +63,9 @@ struct SecretRing {
 SecretRing g_settings{0, kSettingSlots}, g_transient{kSettingSlots, kTransientSlots};
 std::mutex g_mutex;  // serializes writers of g_secrets and the rings; the signal handler reads without it
 char g_window[64 << 10];
-std::bitset<std::size_t{1} << kFilterIndexBits> g_filter;
 std::atomic<int> g_parked{0};
-std::atomic<bool> g_dying{false};
+std::atomic<int> g_fatal_signal{0};
+unsigned g_time_limit_s = 0;
 const int kParkSignal = SIGRTMAX - 1;
 
 bool any_secret() {
@@ -92,10 +95,12 @@ std::size_t common_suffix(std::string_view text, const Secret& secret, std::size
   return length;
 }
 
+// Two loads, because one copy of five bytes would go through the stack.
 std::uint64_t probe_at(const char* text) {
-  std::uint64_t probe = 0;
-  std::memcpy(&probe, text, kProbeBytes);
-  return probe;
+  static_assert(kProbeBytes == 5);
+  std::uint32_t head = 0;
+  std::memcpy(&head, text, sizeof head);
+  return std::uint64_t{head} << 8 | static_cast<unsigned char>(text[4]);
 }
 
 std::uint64_t probe_at(const Secret& secret, std::size_t index) {
@@ -104,10 +109,43 @@ std::uint64_t probe_at(const Secret& secret, std::size_t index) {
   return probe_at(plain);
 }
 
-// Multiplicative hashing (Knuth, The Art of Computer Programming, section 6.4).
-std::size_t filter_index(std::uint64_t probe) {
-  return (probe * 0x9E37'79B9'7F4A'7C15) >> (64 - kFilterIndexBits);
-}
+// Finds the places in g_secrets that may have a probe. A hash table with chaining, which never allocates.
+class ProbeIndex {
+ public:
+  // 1 + slot * kSecretBytesMax + the index in the secret. 0 ends a chain.
+  using Place = std::uint16_t;
+  static const Secret& secret_of(Place place) { return g_secrets[(place - 1U) / kSecretBytesMax]; }
+  static std::size_t index_of(Place place) { return (place - 1U) % kSecretBytesMax; }
+
+  void fill() {
+    for (std::size_t slot = 0; slot < g_secrets.size(); ++slot) {
+      for (std::size_t index = 0; index + kProbeBytes <= g_secrets[slot].size; ++index) {
+        const auto place = static_cast<Place>(1 + slot * kSecretBytesMax + index);
+        next_[place] = std::exchange(first_[bucket_of(probe_at(g_secrets[slot], index))], place);
+      }
+    }
+  }
+
+  void clear() {
+    first_.fill(0);
+    next_.fill(0);
+  }
+
+  Place first(std::uint64_t probe) const { return first_[bucket_of(probe)]; }
+  Place next(Place place) const { return next_[place]; }
+
+ private:
+  static constexpr std::size_t kPlaces = 1 + (kSettingSlots + kTransientSlots) * kSecretBytesMax;
+  static_assert(kPlaces <= UINT16_MAX);
+
+  // Multiplicative hashing (Knuth, The Art of Computer Programming, section 6.4).
+  static std::size_t bucket_of(std::uint64_t probe) {
+    return (probe * 0x9E37'79B9'7F4A'7C15) >> (64 - kBucketBits);
+  }
+
+  std::array<Place, std::size_t{1} << kBucketBits> first_ = {};
+  std::array<Place, kPlaces> next_ = {};
+} g_index;
 
 // Parses a hexadecimal number and advances `text` past it.
 std::uint64_t read_hex(const char*& text, const char* end) {
@@ -124,13 +162,9 @@ std::uint64_t read_hex(const char*& text, const char* end) {
 class Scrubber {
  public:
   // With /proc/self/mem, accessing a concurrently unmapped page returns an error instead of SIGSEGV.
-  Scrubber() : memory_(::open("/proc/self/mem", O_RDWR | O_CLOEXEC)) {
-    for (const Secret& secret : g_secrets)
-      for (std::size_t index = 0; index + kProbeBytes <= secret.size; ++index)
-        g_filter[filter_index(probe_at(secret, index))] = true;
-  }
+  Scrubber() : memory_(::open("/proc/self/mem", O_RDWR | O_CLOEXEC)) { g_index.fill(); }
   ~Scrubber() {
-    g_filter.reset();  // the secrets could be pieced together from it
+    g_index.clear();  // the secrets could be pieced together from it
     std::memset(g_window, 0, sizeof g_window);
     if (memory_ >= 0) ::close(memory_);
   }
@@ -171,38 +205,32 @@ class Scrubber {
  private:
   // `window` is g_window, which has been read from the address `base`.
   void search(std::uint64_t base, std::string_view window, std::size_t probes_end) {
-    // Much of the memory repeats one value, which must not be slow if the filter happens to let it pass.
-    std::uint64_t last_false_hit = UINT64_MAX;
-
     for (std::size_t offset = 0; offset < probes_end && offset + kProbeBytes <= window.size();
          offset += kProbeStride) {
-      const std::uint64_t probe = probe_at(window.data() + offset);
-      if (probe == last_false_hit || !g_filter[filter_index(probe)]) continue;
-      if (!scrub_around(base, window, offset)) last_false_hit = probe;
+      const ProbeIndex::Place first = g_index.first(probe_at(window.data() + offset));
+      if (first != 0) scrub_around(base, window, offset, first);
     }
   }
 
-  // Overwrites the longest run around the probe at `offset`, if one is long enough. Returns whether any
-  // secret has that probe.
-  bool scrub_around(std::uint64_t base, std::string_view window, std::size_t offset) {
-    bool has_probe = false;
+  // Overwrites the longest run that the probe at `offset` has in common with a place in the chain that starts
+  // at `first`, if one is long enough.
+  void scrub_around(std::uint64_t base, std::string_view window, std::size_t offset,
+                    ProbeIndex::Place first) {
     std::size_t longest_start = 0, longest_length = 0;
-    for (const Secret& secret : g_secrets) {
-      for (std::size_t index = 0; index + kProbeBytes <= secret.size; ++index) {
-        const std::size_t after = common_prefix(window.substr(offset), secret, index);
-        if (after < kProbeBytes) continue;
-        has_probe = true;
+    for (ProbeIndex::Place place = first; place != 0; place = g_index.next(place)) {
+      const Secret& secret = ProbeIndex::secret_of(place);
+      const std::size_t index = ProbeIndex::index_of(place);
+      const std::size_t after = common_prefix(window.substr(offset), secret, index);
+      if (after < kProbeBytes) continue;
 
-        const std::size_t before = common_suffix(window.substr(0, offset), secret, index);
-        const std::size_t length = before + after;
-        if (length < std::min(kRunBytesMin, secret.size) || length <= longest_length) continue;
-        longest_start = offset - before;
-        longest_length = length;
-      }
+      const std::size_t before = common_suffix(window.substr(0, offset), secret, index);
+      const std::size_t length = before + after;
+      if (length < std::min(kRunBytesMin, secret.size) || length <= longest_length) continue;
+      longest_start = offset - before;
+      longest_length = length;
     }
 
     if (longest_length > 0) overwrite(base, longest_start, longest_length);
-    return has_probe;
   }
 
   void overwrite(std::uint64_t base, std::size_t offset, std::size_t length) {
@@ -273,13 +301,25 @@ void park_other_threads() {
     ::nanosleep(&millisecond, nullptr);
 }
 
+void exit_without_core_dump(int /*number*/) {
+  constexpr std::string_view kMessage = "no core dump: overwriting the secrets in memory took too long\n";
+  [[maybe_unused]] const ssize_t written = ::write(STDERR_FILENO, kMessage.data(), kMessage.size());
+  ::_exit(128 + g_fatal_signal.load());  // as a shell reports a signal
+}
+
 void on_fatal_signal(int number) {
-  if (g_dying.exchange(true)) park(0);  // another thread is already scrubbing
+  int none = 0;
+  if (!g_fatal_signal.compare_exchange_strong(none, number)) park(0);  // another thread is already scrubbing
+
   const int saved_errno = errno;
   if (any_secret()) {
+    std::signal(SIGALRM, exit_without_core_dump);
+    ::alarm(g_time_limit_s);
     park_other_threads();
     scrub_secrets();
+    ::alarm(0);
   }
+
   errno = saved_errno;
   std::signal(number, SIG_DFL);
   std::raise(number);  // arrives when this handler returns
@@ -328,9 +368,12 @@ std::size_t scrub_secrets() {
   return found;
 }
 
-void scrub_secrets_on_fatal_signals() {
+void scrub_secrets_on_fatal_signals(std::chrono::seconds time_limit) {
+  g_time_limit_s = static_cast<unsigned>(time_limit.count());
+
   const std::size_t lead = reinterpret_cast<std::uintptr_t>(&g_secrets) % kPageBytesMax;
   ::madvise(std::end(g_padded.before) - lead, lead + sizeof g_secrets, MADV_DONTDUMP);
+
   struct sigaction action = {};
   action.sa_handler = on_fatal_signal;
   sigemptyset(&action.sa_mask);

@@ -2,6 +2,7 @@
 // on a fatal signal the process searches its memory and overwrites every copy before dumping core.
 #pragma once
 
+#include <chrono>
 #include <cstddef>
 #include <string_view>
 
@@ -20,7 +21,7 @@ std::size_t scrub_secrets();
 
 // Installs handlers for the signals that dump core, except SIGBUS, which suspend other threads, scrub any
 // secrets and re-raise the signal. Call once at startup. The handler cannot run after a stack overflow, so
-// that core dump is not scrubbed.
-void scrub_secrets_on_fatal_signals();
+// that core dump is not scrubbed. After `time_limit`, the process exits without a core dump.
+void scrub_secrets_on_fatal_signals(std::chrono::seconds time_limit = std::chrono::seconds(60));
 
 }  // namespace queen

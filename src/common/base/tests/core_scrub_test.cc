@@ -2,6 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include <csignal>
+#include <cstdlib>
 #include <memory>
 #include <string>
 #include <vector>
@@ -63,6 +65,21 @@ TEST(CoreScrub, IgnoresShortSecrets) {
   register_secret(text);
   scrub_secrets();
   EXPECT_EQ(text, "abcdefg");
+}
+
+// Each probe of the messages has 15,000 places in the secrets, so the search would take hours.
+void crash_with_slow_search() {
+  for (int i = 0; i < 64; ++i)
+    register_transient_secret(std::string(240, '%') + "secret-" + std::to_string(i));
+  std::string messages;
+  while (messages.size() < (16 << 20)) messages += "%%%%%%%%%%%%%%%.";
+
+  scrub_secrets_on_fatal_signals(std::chrono::seconds(1));
+  std::abort();
+}
+
+TEST(CoreScrubDeathTest, ExitsWithoutCoreDumpAtTheTimeLimit) {
+  EXPECT_EXIT(crash_with_slow_search(), testing::ExitedWithCode(128 + SIGABRT), "no core dump");
 }
 
 }  // namespace
