@@ -49,7 +49,7 @@ class KafkaProducer {
 
   // By default the only error that is allowed is that of a transaction that has timed out.
   bool succeeded(Code code, Code allowed = Code::invalid_producer_epoch) {
-    if (code == Code::producer_fenced && may_fence_itself_) return false;
+    if (code == Code::producer_fenced && late_inits_ > 0) return false;
 
     if (code != Code::none && (code != allowed || (code == Code::invalid_producer_epoch && !name_)))
       harness_.trace.violate("Kafka clients survive faults", "client {} got error {}", client_->endpoint(),
@@ -58,20 +58,27 @@ class KafkaProducer {
   }
 
   // As in Kafka, the first request of an instance fences all earlier ones. If it got no response, it may
-  // arrive after its own retry. The application then has to start another instance.
+  // arrive after its own retry. The application then has to start another instance. Every fence ends here,
+  // because a producer initializes again after any error.
   Task<void> init() {
     timeout_ms_ = rng().pick({200, 60'000, 60'000});
     while (true) {
       KafkaClient connection(harness_, *client_);
       const kafka::InitProducerIdRequest request{name_, timeout_ms_, id_.id, id_.epoch};
       const auto response = co_await connection.ask(request);
-      if (name_ && id_.id < 0 && connection.timed_out()) may_fence_itself_ = true;
+      if (name_ && id_.id < 0) late_inits_ += connection.unanswered();
 
+      if (response.error_code == Code::producer_fenced && late_inits_ > 0) {
+        --late_inits_;
+        id_ = {};
+        continue;
+      }
+
+      succeeded(response.error_code, Code::none);
       id_ = {response.producer_id, response.producer_epoch};
-      if (succeeded(response.error_code, Code::none) || !may_fence_itself_) break;
-      id_ = {};
+      sequences_.clear();
+      co_return;
     }
-    sequences_.clear();
   }
 
   void new_unit(Fate fate) {
@@ -216,7 +223,7 @@ class KafkaProducer {
   KafkaClient connection_{harness_, *client_};
   std::optional<std::string> name_;  // its transactional id and its group
   store::Producer id_;
-  bool may_fence_itself_ = false;
+  int late_inits_ = 0;  // first requests without a response, each of which may fence one instance
   std::int32_t timeout_ms_ = 0;
   std::map<std::pair<std::string, std::int32_t>, std::int32_t> sequences_;
   std::size_t unit_ = 0;

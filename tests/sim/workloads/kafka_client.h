@@ -77,8 +77,12 @@ class KafkaClient {
     const auto reply =
         co_await client_.call<KafkaPort::Frames>(std::move(start), kCallTimeoutUs, Protocol::kafka);
     std::vector<typename Request::Response> responses;
-    timed_out_ = timed_out_ || !reply;
-    if (!reply) co_return responses;
+    if (!reply) {
+      ++unanswered_;
+      harness_.trace.note("client", "{} {}: no response", client_.endpoint(), Request::kApi.name);
+      co_return responses;
+    }
+
     ++harness_.responses;
     for (const Bytes& frame : reply->value) {
       responses.push_back(kafka::read_response<Request>(frame, kVersion<Request>).value());
@@ -102,8 +106,8 @@ class KafkaClient {
   Task<typename Request::Response> ask(const Request& request) {
     return ask_with<Request>(kafka::request_frame(request, 0, kVersion<Request>));
   }
-  // Whether a request got no response, and so may still take effect.
-  bool timed_out() const { return timed_out_; }
+  // How many requests got no response, and so may still take effect.
+  int unanswered() const { return unanswered_; }
 
  private:
   // The newest version in which topics have names instead of ids.
@@ -115,7 +119,7 @@ class KafkaClient {
 
   Harness& harness_;
   Client& client_;
-  bool timed_out_ = false;
+  int unanswered_ = 0;
 };
 
 }  // namespace queen::sim

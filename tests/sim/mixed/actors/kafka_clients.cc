@@ -68,7 +68,7 @@ Task<store::Producer> init_producer(Turn turn, std::optional<std::string> transa
   KafkaClient connection(turn.stage.harness, turn.client);
   const kafka::InitProducerIdRequest request{transaction, 5000, -1, -1};
   const auto response = co_await connection.ask(request);
-  if (transaction && connection.timed_out()) turn.stage.unanswered_inits.insert(turn.client.endpoint());
+  if (transaction && connection.unanswered() > 0) turn.stage.unanswered_inits.insert(turn.client.endpoint());
   kafka_succeeded(turn, response.error_code);
   co_return store::Producer{response.producer_id, response.producer_epoch};
 }
