@@ -44,7 +44,8 @@ def test_consumers_that_race_retention_and_compaction_miss_and_repeat_nothing(ma
     rounds, pushing, failed = iter(range(count)), threading.Lock(), threading.Event()
 
     def work(node) -> None:
-        while len(messages) < count * len(names) and not failed.is_set():
+        # Each turn pushes more than it pops. With this pause, the lag passes the retention on any machine.
+        while len(messages) < count * len(names) and not failed.wait(0.05):
             with pushing:
                 if (n := next(rounds, None)) is not None:
                     push_history(node, names, range(n, n + 1))
