@@ -3,6 +3,7 @@
 #include <arrow/array.h>
 #include <arrow/buffer.h>
 #include <arrow/io/memory.h>
+#include <arrow/record_batch.h>
 #include <arrow/table.h>
 #include <arrow/util/key_value_metadata.h>
 #include <parquet/arrow/reader.h>
@@ -95,7 +96,10 @@ arrow::Result<std::shared_ptr<arrow::Table>> read_table(std::string_view file) {
   const auto bytes = std::make_shared<arrow::Buffer>(file);
   ARROW_RETURN_NOT_OK(builder.Open(std::make_shared<arrow::io::BufferReader>(bytes)));
   ARROW_ASSIGN_OR_RAISE(const auto reader, builder.properties(properties)->Build());
-  ARROW_ASSIGN_OR_RAISE(auto table, reader->ReadTable());
+
+  // ReadTable() has no signature that the Arrow versions of both architectures accept.
+  ARROW_ASSIGN_OR_RAISE(const auto batches, reader->GetRecordBatchReader());
+  ARROW_ASSIGN_OR_RAISE(auto table, batches->ToTable());
   ARROW_RETURN_NOT_OK(table->ValidateFull());
   return table;
 }
