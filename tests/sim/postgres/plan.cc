@@ -92,10 +92,10 @@ void add_owner_faults(Rng& rng, HistoryPlan& plan) {
 }  // namespace
 
 std::string_view name_of(PostgresPlan::Incident::Kind kind) {
-  constexpr std::array kNames{"crash_source",    "crash_target",   "stall_stream",  "stall_connectors",
-                              "fill_queues",     "seek_back",      "disable",       "add_table",
-                              "resync",          "recreate",       "drop_slot",     "advance_slot",
-                              "invalidate_slot", "restore_source", "restore_broker"};
+  constexpr std::array kNames{"crash_source", "crash_target",    "stall_stream",   "stall_connectors",
+                              "late_start",   "fill_queues",     "seek_back",      "disable",
+                              "add_table",    "resync",          "recreate",       "drop_slot",
+                              "advance_slot", "invalidate_slot", "restore_source", "restore_broker"};
   static_assert(kNames.size() == static_cast<std::size_t>(Incident::Kind::restore_broker) + 1);
   return kNames.at(static_cast<std::size_t>(kind));
 }
@@ -142,6 +142,10 @@ HistoryPlan make_postgres_plan(std::uint64_t seed) {
     plan.postgres->incidents.push_back({.kind = Incident::Kind::restore_broker,
                                         .at_us = rng.between(0, kSecondUs),
                                         .us = rng.between(100 * kMsUs, 800 * kMsUs)});
+  if (nodes == Nodes::cluster && rng.chance(50))
+    plan.postgres->incidents.push_back({.kind = Incident::Kind::late_start,
+                                        .at_us = rng.between(0, kSecondUs),
+                                        .us = rng.between(500 * kMsUs, kSecondUs)});
   return plan;
 }
 

@@ -16,6 +16,7 @@ struct PostgresPlan {
       crash_target,      // likewise
       stall_stream,      // for `us`, while queries are answered
       stall_connectors,  // the thread that runs them is suspended for `us`
+      late_start,        // the stream ends, and its next start takes `us`, in which its node is deposed
       fill_queues,       // they have a small maxSize for `us`
       seek_back,         // the sinks' groups
       disable,           // all connectors, for `us`

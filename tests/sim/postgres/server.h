@@ -125,6 +125,7 @@ class Server {
 
   Host host;
   std::int64_t stream_stalled_until_us = 0;
+  std::int64_t delays_next_start_us = 0;  // of a stream; only in a cluster
   // For the checks: from where each epoch owes the changes of `items`. It copies the earlier ones.
   std::map<std::uint32_t, Lsn> epoch_starts;
 

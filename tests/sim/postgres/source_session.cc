@@ -13,6 +13,9 @@ using postgres::ConnectorError;
 using postgres::ConnectorResult;
 using postgres::Done;
 
+// For how long after a late start its node still believes that it leads.
+constexpr std::int64_t kDeposedUs = 300 * kMsUs;
+
 ConnectorError slot_in_use() {
   return {.code = Code::slot_in_use, .message = "another connection reads the slot"};
 }
@@ -124,7 +127,13 @@ class SourceSession final : public postgres::SourceDatabase {
   }
 
   Task<Done> start_stream(bool emitted) override {
-    return ask([this, emitted]() -> Done {
+    // While its Raft thread is suspended, the node does not learn that another has taken over.
+    if (const std::int64_t us = std::exchange(server_.delays_next_start_us, 0); us > 0 && !harness_.quiet) {
+      link_->node().process().lane("queen-raft").frozen_until = harness_.scheduler.now_us() + us + kDeposedUs;
+      co_await link_->sleep(us);
+    }
+
+    co_return co_await ask([this, emitted]() -> Done {
       const std::optional<Slot>& slot = server_.data().slot;
       if (!slot) return ConnectorError{.code = Code::database, .message = "no slot", .sqlstate = "42704"};
       if (is_slot_taken()) return slot_in_use();

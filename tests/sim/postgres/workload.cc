@@ -83,6 +83,10 @@ class PostgresWorkload final : public Workload {
         if (SimNode* leader = deployment_.leader())
           leader->process().lane(pg::kConnectorThread).frozen_until = now_us() + incident.us;
         break;
+      case late_start:
+        if (const auto reader = server_.reader()) reader->cut();
+        server_.delays_next_start_us = incident.us;
+        break;
       case fill_queues:
         wanted.max_size = 1 + incident.us % 5;
         return after(incident.us, [&wanted] { wanted.max_size = 0; });

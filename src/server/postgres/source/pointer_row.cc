@@ -87,10 +87,13 @@ Task<ConnectorResult<std::optional<Pointer>>> PointerRow::take_over() {
   if (!pointer) co_return pointer;
 
   // Without a pointer there is no earlier session to stop, but the document may already be outdated.
-  machine::KvOp change =
-      *pointer ? put(**pointer) : connector_op(machine::KvKind::check, pointer_key(context_.name));
-  if (auto done = co_await run(guarded(std::move(change), {})); !done) co_return done.error();
+  auto taking = *pointer ? write(**pointer) : check_is_current();
+  if (auto done = co_await std::move(taking); !done) co_return done.error();
   co_return pointer;
+}
+
+Task<Done> PointerRow::check_is_current() {
+  return run(guarded(connector_op(machine::KvKind::check, pointer_key(context_.name)), {}));
 }
 
 Task<Done> PointerRow::write(Pointer pointer, std::vector<machine::KvOp> others) {

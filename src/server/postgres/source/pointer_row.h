@@ -35,6 +35,8 @@ class PointerRow {
   Task<ConnectorResult<std::optional<Pointer>>> read();
   // Like read(), but also makes every later write of an earlier session fail.
   Task<ConnectorResult<std::optional<Pointer>>> take_over();
+  // Fails if the document or the pointer has changed since this session last read or wrote it.
+  Task<Done> check_is_current();
 
   // Commits `others` as well, and passes the limits on disk and memory.
   Task<Done> write(Pointer pointer, std::vector<machine::KvOp> others = {});

@@ -365,14 +365,16 @@ class Start {
 
     if (auto done = co_await refresh_slot(); !done) co_return done;
     if (auto done = check_slot(); !done) co_return done;
-    if (slot_->confirmed > pointer_->position)
-      co_return ConnectorError{
-          Code::slot_ahead,
-          fmt::format("the slot {} is at {} and the connector at {}, so the changes between are "
-                      "missing; the broker has been restored, or another program has read the "
-                      "slot; resync the connector",
-                      settings_.slot, lsn_text(slot_->confirmed), lsn_text(pointer_->position))};
-    co_return {};
+    if (slot_->confirmed <= pointer_->position) co_return {};
+
+    // This node may have been suspended, while a later session has moved both the pointer and the slot.
+    if (auto done = co_await row_.check_is_current(); !done) co_return done;
+    co_return ConnectorError{
+        Code::slot_ahead,
+        fmt::format("the slot {} is at {} and the connector at {}, so the changes between are "
+                    "missing; the broker has been restored, or another program has read the "
+                    "slot; resync the connector",
+                    settings_.slot, lsn_text(slot_->confirmed), lsn_text(pointer_->position))};
   }
 
   Context& context_;

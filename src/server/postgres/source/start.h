@@ -15,7 +15,8 @@
 //   publication        a table is not the one of the pointer, or has left the publication or the source
 //
 // Why it is safe. A source confirms only what its pointer has, so its own slot is never beyond it. The slot
-// is compared once the stream has started, when no other reader can move it any more.
+// is compared once the stream has started, when no other reader can move it any more. A later session
+// may have moved it before that, so a gap is reported only if the pointer is still this session's.
 #pragma once
 
 #include "postgres/source/database.h"
