@@ -338,7 +338,8 @@ Task<void> RecklessOperator::join(NodeId node, NodeId wanted_id) {
     if (member.history_service() == nullptr || site_.stage.peers.is_cut(node, member.id())) continue;
 
     std::vector<replica::Cluster*> groups{&member.node().broker().cluster()->replication()};
-    auto request = outcome_of(replica::admit_joiner(groups, site_.placed(), joiner, member.node().calls()));
+    auto request =
+        outcome_of(replica::admit_joiner(std::move(groups), site_.placed(), joiner, member.node().calls()));
     const auto response = co_await std::move(request);
     if (!response || response->retry || removed_.contains(node)) continue;
 
