@@ -329,7 +329,7 @@ def test_a_million_updates_of_a_thousand_keys_leave_the_last_of_each(make_broker
     }
     updates.wait_compacted()
     assert broker.terminate() == 0
-    # The copy of a file waits for a checkpoint before it replaces the original, so a stop can leave one.
+    # A stop can leave a copy that waits for a checkpoint, or a file that a checkpoint has just given up.
     for finding in json.loads(queenctl("data", "verify", "--json", broker.directory)[0])["findings"]:
         assert finding["kind"] == "leftover_file", finding
-        assert finding["path"].endswith(".compact"), finding
+        assert finding["path"].endswith(".compact") or "reclaim was stopped" in finding["what"], finding

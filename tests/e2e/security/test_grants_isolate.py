@@ -92,7 +92,9 @@ def start(broker, bucket, source: str, grants: list[dict]) -> tuple[Caller, Call
             admin.ok(f"access/rules/{OWN}", {"grants": grants}, "PUT")
         credential = token(role="admin", sub=OWN, **({"grants": grants} if source == "claim" else {}))
         return admin, Caller(broker.port, credential), admin.ok("/openapi.json")
-    proxy = start_proxy(broker, **NODE_SETTINGS, QUEEN_PROXY_SHARED_HOSTS="127.0.0.1")
+
+    unthrottled = {"QUEEN_KV_READ_RATE": "100000", "QUEEN_KV_WRITE_RATE": "100000"}
+    proxy = start_proxy(broker, **NODE_SETTINGS, **unthrottled, QUEEN_PROXY_SHARED_HOSTS="127.0.0.1")
     tenant = proxy.provision("acme", overrides={"max_req_per_sec": None, "max_msgs_per_sec": None})
     sink = sink_body(
         bucket, queues=queues, prefix=prefix, format="parquet", table="iceberg", maxWindowMs=200, maintenance=True
