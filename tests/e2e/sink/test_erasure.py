@@ -518,7 +518,13 @@ def test_a_second_restore_does_not_promise_to_have_erased_what_the_first_one_kep
     first.start(**away)
     wait_until(lambda: first.get("/api/v1/resources/queues/orders").json()["totals"]["total"] == 3)
     first.terminate()
-    continue_lake(first.start())
+
+    # This broker could be lost as soon as it has mirrored that message, so the bucket must know of it before.
+    first.start()
+    wait_until(lambda: "erasures_repeated" in first.log(), explain=first.log_tail)
+    assert [key for key in bucket.keys() if "/erasures-kept/" in key]
+
+    continue_lake(first)
     wait_erasure(first, "cust-7")
     wait_rows(first, 2)
     first.terminate()

@@ -79,7 +79,6 @@ class ErasureSync {
     struct Due {
       ErasureRecord record;
       std::int64_t before = 0;  // the erasure's cutoff time, which identifies it in reports to the broker
-      bool derived_kept = false;
     };
     std::vector<Due> records;
     sink_.calls.erasures()->each(
@@ -90,15 +89,13 @@ class ErasureSync {
           // lake's table.
           if (row.repeats != 0 && !replayed_) return true;
           if (row.lake.state == State::pending || (row.lake.running() && !maintains(key.queue)))
-            records.push_back({.record = {std::move(key.queue), row.partition, row.requested_at()},
-                               .before = row.before,
-                               .derived_kept = row.derived_kept});
+            records.push_back(
+                {.record = {std::move(key.queue), row.partition, row.requested_at()}, .before = row.before});
           return records.size() < sink_.node.bounds.recorded_erasures;
         });
 
-    for (auto& [record, before, derived_kept] : records) {
-      bool stored = co_await store_record(record);
-      if (stored && derived_kept) stored = co_await mark_derived_kept(record);
+    for (auto& [record, before] : records) {
+      const bool stored = co_await store_record(record);
       if (!stored) co_return false;
       machine::ErasureProgressCommand progress{record.queue, record.partition, before};
       progress.lake.state = maintains(record.queue) ? State::rewriting : State::kept;
@@ -128,7 +125,15 @@ class ErasureSync {
     co_return put.ok() || failed(format_error("put " + key, *put.error));
   }
 
-  Task<bool> mark_derived_kept(const ErasureRecord& record) {
+  // If the repetition of an erasure had to keep messages that were made from erased data, says so in the
+  // bucket. A broker that is restored later knows nothing of those messages, and would report the lake as
+  // erased. This is part of the repetition, because their queue waits for that before it copies them.
+  Task<bool> mark_if_derived_kept(const ErasureRecord& repeated) {
+    const auto row = sink_.calls.erasures()->find(sink_.tenant, repeated.queue, repeated.partition);
+    if (!row || !row->derived_kept) co_return true;
+    if (interrupt_.stopping()) co_return false;
+
+    const ErasureRecord record{repeated.queue, repeated.partition, row->requested_at()};
     const std::string key = derived_kept_key(sink_.unit.prefix, sink_.tenant, record);
     s3::PutOptions options;
     options.content_type = "application/json";
@@ -210,6 +215,9 @@ class ErasureSync {
     const auto erased = co_await sink_.calls.erase(std::move(command));
     if (!erased && erased.error().retriable) co_return failed(format_error(key, erased.error()));
     if (!erased) co_return ignored(key, erased.error().text);
+
+    const bool marked = co_await mark_if_derived_kept(*record);
+    if (!marked) co_return false;
     newest_ = std::max(newest_, record->before);
     co_return true;
   }

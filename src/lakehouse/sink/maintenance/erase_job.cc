@@ -108,7 +108,11 @@ class ErasureScan {
       const auto last = has_unmanaged_files || erasure.key_remains ? LakeErasureState::incomplete
                                                                    : LakeErasureState::erased;
       const LakeErasureState state = erasure.k <= swept_k ? last : LakeErasureState::deleting;
-      if (reporting && erasure.rewritten() && state != row->lake.state)
+
+      // After a restore, the inventory can have the progress that the former broker made with this erasure.
+      // That still holds, but a report must not take the erasure past the step that records it in the bucket.
+      const bool is_recorded = row->lake.state > LakeErasureState::pending;
+      if (reporting && is_recorded && erasure.rewritten() && state != row->lake.state)
         reporting = co_await report_erasure(context, erasure, state);
       erasures_.push_back(std::move(erasure));
     }
