@@ -61,6 +61,10 @@ def lose_the_majority(cluster, group: int = 0) -> tuple:
     cluster.wait_applied(group=group)
     lost = [node for node in cluster.running(group) if node is not survivor]
     kill(*lost)
+
+    # A plan uses the replica's state of up to a heartbeat ago, which in so young a cluster may predate the first
+    # election. Such a plan also finds no majority, but it is out of date and cannot be confirmed.
+    wait_until(lambda: survivor.raft(group)["role"], lambda role: role != "leader", explain=survivor.log_tail)
     return ledger, survivor, lost
 
 
