@@ -4,6 +4,7 @@
 #include <atomic>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -50,9 +51,9 @@ struct Context {
   // Returns null if another node should be asked about the tenant.
   std::shared_ptr<broker::Broker> broker_of(std::string_view tenant) const;
   std::string new_id() const { return make_uuid_v7(clock.wall_us(), random).str(); }
-  // Returns the broker tenant for a new workspace: an id that belongs to a Raft group that is ready, if any
-  // is.
-  std::string new_broker_tenant() const;
+  // Returns the broker tenant for a new workspace: an id that belongs to a Raft group that is ready. Returns
+  // nothing if there are several groups and this node knows of no ready one, as just after its start.
+  std::optional<std::string> new_broker_tenant() const;
 };
 
 using api::json_response;

@@ -279,7 +279,7 @@ std::shared_ptr<broker::Broker> Context::broker_of(std::string_view tenant) cons
 }
 
 // The hash of the id selects the group for good, so a workspace must not get one that is lost.
-std::string Context::new_broker_tenant() const {
+std::optional<std::string> Context::new_broker_tenant() const {
   // Enough to hit the only ready group of 64, but for a chance of less than one in a million.
   constexpr int kDrawsMax = 1000;
   const broker::TenantGroups& tenants = replicas.tenants();
@@ -289,9 +289,9 @@ std::string Context::new_broker_tenant() const {
   for (std::size_t group = 0; group < ready.size(); ++group)
     ready[group] = relay != nullptr ? relay->is_ready(group) : replicas.find(group)->admin().health().ready;
 
-  std::string id = new_id();
-  for (int draws = 1; draws < kDrawsMax && !ready[tenants.group_of(id)]; ++draws) id = new_id();
-  return id;
+  for (int draws = 0; draws < kDrawsMax; ++draws)
+    if (std::string id = new_id(); ready[tenants.group_of(id)]) return id;
+  return std::nullopt;
 }
 
 Result<std::unique_ptr<Proxy>> Proxy::start(Settings settings, const ProxyParts& parts) {

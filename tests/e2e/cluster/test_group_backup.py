@@ -12,7 +12,7 @@ from backups import BACKUPS, back_up, queenctl
 from baseline_fixture import ARCHIVES, NODE
 from ctl_runner import scripted_server
 from erasures import ONE_OF_EACH, erase, files_of, populate, wait_erasure
-from proxy import Proxy, start_proxies
+from proxy import NO_READY_GROUP, Proxy, start_proxies
 from recovery import aside_copies, discard_all, recover, wait_plan, wait_set_aside, wait_voters
 from sink_settings import FAST
 from test_cluster_backup import restore_member
@@ -51,11 +51,11 @@ def write_copy(node, group: int, archive=None) -> dict:
     return json.loads(queenctl("restore", archive, node.directory, "--group", group)[0])
 
 
-def put_in_service(node, copy: dict) -> dict:
+def put_in_service(node, copy: dict, status: int = 0) -> dict:
     """Runs the command that the restore has printed, and returns the plan for the group."""
     words = copy["command"].split()
     assert words[:3] == ["queenctl", "cluster", "recover"]
-    return recover(node, *words[3:])["groups"][copy["group"]]
+    return recover(node, *words[3:], status=status)["groups"][copy["group"]]
 
 
 def refusal(*arguments) -> str:
@@ -112,6 +112,28 @@ def test_a_lost_group_of_a_placed_cluster_does_not_affect_the_others(make_cluste
     assert [len(group["replicas"]) for group in cluster.wait_settled()["groups"]] == [3, 3]
     node.kill9()
     wait_messages(cluster[2], lost, ["before", "restored", "without the first node"])
+
+
+@pytest.mark.full
+def test_a_new_tenant_is_refused_until_a_group_is_ready_for_it(make_cluster):
+    """Its id would select a group for good, and that group may never return."""
+    cluster = make_cluster(placed=True, **TENANCY)
+    start_proxies(cluster)
+    cluster.wait_settled()
+    node = cluster[1]
+    for group in (1, 2):
+        lose_group(cluster.nodes, group)
+    wait_plan(node, {0: "has_leader", 1: "no_copy", 2: "no_copy"}, reached=cluster)
+
+    proxy = Proxy(node).wait_ready()
+    refused = proxy.cp("POST", "/clusters", {"tenant_slug": "new", "slug": "new"})
+    assert refused.status_code == 503, refused.text
+    assert NO_READY_GROUP in refused.text
+
+    put_in_service(node, write_copy(node, 2), status=1)  # because group 1 is still lost
+    ids = proxy.wait_ready().provision("new").ids
+    assert ids["created"]["tenant"], "the refused call has left its tenant"
+    assert cluster.group_of(ids["broker_tenant_uuid"]) == 2
 
 
 @pytest.mark.full

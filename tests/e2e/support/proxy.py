@@ -18,6 +18,7 @@ from waiting import wait_until
 
 CP_TOKEN = "control-plane-token-of-the-tests"
 ALL_SCOPES = ["read", "consume", "produce", "admin"]
+NO_READY_GROUP = "no Raft group is ready for a new cluster"
 
 
 def proxy_settings(**more: str) -> dict[str, str]:
@@ -103,7 +104,10 @@ class Proxy:
         )
 
     def cp_ok(self, method: str, path: str, body=None, **params):
-        response = self.cp(method, path, body, **params)
+        # For a moment after its start, a placed node may know of no group for a new cluster.
+        response = wait_until(
+            lambda: self.cp(method, path, body, **params), lambda got: NO_READY_GROUP not in got.text, interval=0.1
+        )
         assert response.status_code in (200, 201), response.text
         return response.json()
 

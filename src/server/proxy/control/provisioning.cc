@@ -34,8 +34,13 @@ class Draft {
     if (!context_.directory().plan(plan))
       reject(invalid_request(fmt::format("plan must be one of {}", initial_plan_codes())));
     const auto found = context_.directory().account_by_slug(slug);
-    if (!found)
-      return add(Workspace{"", slug, owner.id, context_.new_broker_tenant(), plan, std::move(overrides)});
+    if (!found) {
+      const auto broker_tenant = context_.new_broker_tenant();
+      if (!broker_tenant)
+        reject(error_response(ErrorCode::unavailable, "no Raft group is ready for a new cluster; retry"));
+      return add(Workspace{"", slug, owner.id, broker_tenant.value_or(""), plan, std::move(overrides)});
+    }
+
     if (found->tenant->id != owner.id) conflict(fmt::format("cluster {} belongs to another tenant", slug));
     if (found->status == AccountStatus::deleting) reject(deleting_response("cluster", slug));
     return {*found->workspace};
