@@ -79,6 +79,9 @@ void crash_with_slow_search() {
 }
 
 TEST(CoreScrubDeathTest, ExitsWithoutCoreDumpAtTheTimeLimit) {
+#if __has_feature(thread_sanitizer)
+  GTEST_SKIP() << "ThreadSanitizer blocks the alarm while the handler of the abort runs";
+#endif
   EXPECT_EXIT(crash_with_slow_search(), testing::ExitedWithCode(128 + SIGABRT), "no core dump");
 }
 
