@@ -12,6 +12,7 @@ import uuid
 
 import pytest
 
+from backups import BACKUPS
 from iceberg_readers import ICEBERG, TABLES
 from named_requests import NEEDED, NamedRequests, all_foreign, encode, hostile_to, names_in, replace_names
 from openapi_values import operations_of
@@ -272,6 +273,10 @@ class Party:
 class World:
     def __init__(self, broker, bucket, layout: Layout, source: str):
         self.admin, self.caller, self.document = start(broker, bucket, source, layout.grants)
+        # An erasure's counts include those of an earlier one that is still running. An open backup keeps all
+        # erasures running, or the two brokers would complete them at different times.
+        Caller(broker.port, token(role="admin", sub="root")).ok(BACKUPS, {})
+
         self.own, self.other = Party(self.admin, layout, OWN), Party(self.admin, layout, OTHER)
 
     def send(self, method: str, path: str, request: dict) -> Reply:
