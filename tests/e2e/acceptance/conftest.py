@@ -13,10 +13,12 @@ from follower import new_broker
 def module_broker(request):
     """One broker shared by the tests of a module, configured by the module's `SETTINGS`."""
     directory = pathlib.Path(tempfile.mkdtemp(prefix="queen-acceptance-"))
-    broker = new_broker(directory / "data", **getattr(request.module, "SETTINGS", {})).start()
-    yield broker
-    broker.close()
-    shutil.rmtree(directory, ignore_errors=True)
+    broker = new_broker(directory / "data", **getattr(request.module, "SETTINGS", {}))
+    try:
+        yield broker.start()
+    finally:
+        broker.close()
+        shutil.rmtree(directory, ignore_errors=True)
 
 
 @pytest.fixture

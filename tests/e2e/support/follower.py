@@ -13,7 +13,8 @@ from ports import free_port
 from waiting import wait_until
 
 THROUGH_FOLLOWER = os.environ.get("QUEEN_TEST_THROUGH_FOLLOWER")
-LAYOUT = {"QUEEN_RAFT_REPLICAS": "3"} if THROUGH_FOLLOWER == "relay" else {}
+# With more groups, the balancer would give the fourth node some of their replicas.
+LAYOUT = {"QUEEN_RAFT_REPLICAS": "3", "QUEEN_RAFT_GROUPS": "1"} if THROUGH_FOLLOWER == "relay" else {}
 VOTER_TIMEOUTS = {"QUEEN_RAFT_ELECTION_MS": "500", "QUEEN_RAFT_HEARTBEAT_MS": "50"}
 
 
