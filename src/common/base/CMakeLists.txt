@@ -11,6 +11,7 @@ queen_add_module(base
   metrics_page.cc
   mutex.cc
   shared_bytes.cc
+  spelling.cc
   table_hash.cc
   text.cc
   async/executor.cc
@@ -40,6 +41,7 @@ if(BUILD_TESTING)
     tests/response_budget_test.cc
     tests/shared_bytes_test.cc
     tests/shared_threads_test.cc
+    tests/spelling_test.cc
     tests/task_test.cc
     tests/text_test.cc
     tests/unique_function_test.cc)
