@@ -10,6 +10,7 @@ queen_add_module(base
   message_content.cc
   metrics_page.cc
   mutex.cc
+  quoting.cc
   shared_bytes.cc
   spelling.cc
   table_hash.cc
@@ -38,6 +39,7 @@ if(BUILD_TESTING)
     tests/job_test.cc
     tests/log_test.cc
     tests/metrics_page_test.cc
+    tests/quoting_test.cc
     tests/response_budget_test.cc
     tests/shared_bytes_test.cc
     tests/shared_threads_test.cc

@@ -43,11 +43,4 @@ constexpr std::string_view truncate_utf8(std::string_view text, std::size_t byte
   return text.substr(0, bytes_max);
 }
 
-// Returns `text` in single quotes, as one word of a POSIX shell.
-inline std::string shell_quoted(std::string_view text) {
-  std::string word = "'";
-  for (const char c : text) word += c == '\'' ? std::string_view(R"('\'')") : std::string_view(&c, 1);
-  return word + "'";
-}
-
 }  // namespace queen

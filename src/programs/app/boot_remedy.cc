@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include "base/quoting.h"
+
 namespace queen::app {
 
 bool reports_damage(const Error& error) {
@@ -16,10 +18,9 @@ Error with_boot_remedy(Error error, const broker::Settings& settings, Replaceabl
 
   if (!raft || raft->peers.empty()) {
     error.what += fmt::format(
-        "; to replace the data, restore a backup (`queenctl data verify {}` lists the damage; if that is "
-        "only in "
-        "store/data.mdb, move that file away, and it is rebuilt from the logs if they are complete)",
-        directory);
+        "; to replace the data, restore a backup (`{}` lists the damage; if that is only in store/data.mdb, "
+        "move that file away, and it is rebuilt from the logs if they are complete)",
+        queenctl_line("data verify", {directory}));
   } else if (replaceable == Replaceable::yes) {
     const bool would_found = raft->peers.size() == 1 && !raft->join;
     error.what += fmt::format(

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "app/node.h"
+#include "base/quoting.h"
 #include "base/text.h"
 #include "config/report.h"
 
@@ -44,17 +45,20 @@ std::string duckdb_secret(const s3::BucketSettings& bucket) {
   if (!bucket.session_token.empty()) credentials += ", SESSION_TOKEN getenv('QUEEN_S3_SESSION_TOKEN')";
 
   const std::string authority = bucket.endpoint.substr(bucket.endpoint.find("://") + 3);
-  return fmt::format("CREATE SECRET (TYPE s3, {}, REGION '{}', ENDPOINT '{}', USE_SSL {}, URL_STYLE '{}'); ",
-                     credentials, bucket.region, authority, bucket.endpoint.starts_with("https"),
-                     bucket.path_style ? "path" : "vhost");
+  return fmt::format("CREATE SECRET (TYPE s3, {}, REGION {}, ENDPOINT {}, USE_SSL {}, URL_STYLE {}); ",
+                     credentials, quote_literal(bucket.region), quote_literal(authority),
+                     bucket.endpoint.starts_with("https"),
+                     quote_literal(bucket.path_style ? "path" : "vhost"));
 }
 
 // Returns a shell command that opens DuckDB on the catalog of the node at `url`.
 std::string duckdb_command(const NodeSettings& settings, const std::string& url) {
   const sink::UnitSettings& lake = *settings.sink->environment;
-  return fmt::format("duckdb -cmd \"{}ATTACH '' AS lake (TYPE iceberg, ENDPOINT '{}/iceberg', {})\"",
-                     lake.is_directory() ? "" : duckdb_secret(lake), url,
-                     settings.security.jwt ? "TOKEN '$QUEEN_TOKEN'" : "AUTHORIZATION_TYPE 'none'");
+  const std::string attach =
+      fmt::format("{}ATTACH '' AS lake (TYPE iceberg, ENDPOINT {}, ",
+                  lake.is_directory() ? "" : duckdb_secret(lake), quote_literal(url + "/iceberg"));
+  if (!settings.security.jwt) return "duckdb -cmd " + quote_shell(attach + "AUTHORIZATION_TYPE 'none')");
+  return fmt::format(R"(duckdb -cmd {}"$QUEEN_TOKEN"{})", quote_shell(attach + "TOKEN '"), quote_shell("')"));
 }
 
 }  // namespace

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "advice/rules.h"
+#include "base/quoting.h"
 
 namespace queen::advice {
 namespace {
@@ -22,7 +23,7 @@ struct ConnectorAdviser {
              .subject = {.connector = connector.name},
              .title = std::move(title),
              .remedy = std::move(remedy),
-             .command = queenctl("connector describe", {connector.name}),
+             .command = queenctl_line("connector describe", {connector.name}),
              .error = std::move(error)});
   }
 };

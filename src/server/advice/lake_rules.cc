@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include "advice/rules.h"
+#include "base/quoting.h"
 #include "base/text.h"
 
 namespace queen::advice {
@@ -38,7 +39,7 @@ void advise_on_loss(const MirrorFacts& queue, std::string_view sink, AdviceList&
                "They were removed before they were copied, or given up with lake continue; queenctl lake "
                "verify checks the lake. Set the queue's retentionSinkHold to {}, then acknowledge the loss.",
                sink),
-           queenctl("lake ack-loss", {queue.name})});
+           queenctl_line("lake ack-loss", {queue.name})});
 }
 
 void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
@@ -49,7 +50,7 @@ void advise_on_skipped(const MirrorFacts& queue, AdviceList& out) {
            "QUEEN_S3_START=new copies new queues "
            "from their first record. A new lake with QUEEN_S3_START=earliest copies those that the log has "
            "and that are not compacted; otherwise acknowledge them.",
-           queenctl("lake ack-loss", {queue.name})});
+           queenctl_line("lake ack-loss", {queue.name})});
 }
 
 void advise_on_repair(const MirrorFacts& queue, AdviceList& out) {
@@ -63,7 +64,7 @@ void advise_on_repair(const MirrorFacts& queue, AdviceList& out) {
     remedy = fmt::format("Until it is repaired, query coalesce({}, {}). ", successor, column);
   }
 
-  std::string command = queenctl("lake columns", {queue.name});
+  std::string command = queenctl_line("lake columns", {queue.name});
   if (!queue.maintenance) {
     remedy += "The repair needs QUEEN_S3_MAINTENANCE=true.";
   } else if (columns.waiting_fill_bytes == 0) {
@@ -72,7 +73,7 @@ void advise_on_repair(const MirrorFacts& queue, AdviceList& out) {
     remedy +=
         fmt::format("That takes a rewrite of {:.1f} GiB, more than maintenance does in a day by itself.",
                     static_cast<double>(columns.waiting_fill_bytes) / (1 << 30));
-    command = queenctl("lake compact", {queue.name});
+    command = queenctl_line("lake compact", {queue.name});
   }
   out.add({Rule::lake_columns, Severity::warning, Subject{queue.name}, std::move(title), std::move(remedy),
            std::move(command)});
@@ -85,7 +86,7 @@ void advise_on_columns(const MirrorFacts& queue, AdviceList& out) {
     out.add({Rule::lake_columns, Severity::warning, Subject{queue.name}, std::move(title), std::move(remedy),
              std::move(command)});
   };
-  const std::string show = queenctl("lake columns", {queue.name});
+  const std::string show = queenctl_line("lake columns", {queue.name});
 
   if (columns.warning)
     add(fmt::format("The columns of {} cannot change", queue.name),
@@ -100,13 +101,13 @@ void advise_on_columns(const MirrorFacts& queue, AdviceList& out) {
         "holds them all, such as double for fractions, timestamp for nanoseconds, or json for any value.",
         columns.misfits < kMisfitsForText
             ? show
-            : queenctl("lake alter-column --type json", {queue.name, columns.misfit_column}));
+            : queenctl_line("lake alter-column --type json", {queue.name, columns.misfit_column}));
   if (columns.unplaced_rows > 0)
     add(fmt::format("{} has {} with values that have no column", queue.name,
                     counted(columns.unplaced_rows, "row")),
         "The values are in payload, and _misfits names their place. Compaction adds those whose field has a "
         "column by now. If the table has 1,000 leaves, drop some.",
-        queenctl("lake compact", {queue.name}));
+        queenctl_line("lake compact", {queue.name}));
 }
 
 }  // namespace

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "advice/rules.h"
+#include "base/quoting.h"
 #include "base/text.h"
 #include "machine/model/commands.h"
 #include "machine/model/retry_policy.h"
@@ -45,14 +46,14 @@ void advise_on_pauses(const query::QueueSummaryView& queue, AdviceList& out) {
              "Messages are stored but not delivered until you resume it.", std::move(command)});
   };
   if (pauses.queue)
-    add({queue.name}, fmt::format("{} is paused", queue.name), queenctl("queue resume", {queue.name}));
+    add({queue.name}, fmt::format("{} is paused", queue.name), queenctl_line("queue resume", {queue.name}));
   for (const store::GroupPause& pause : pauses.groups)
     add({queue.name, pause.group}, fmt::format("{} is paused for {}", queue.name, group_label(pause.group)),
-        queenctl("cg resume", {pause.group, queue.name}));
+        queenctl_line("cg resume", {pause.group, queue.name}));
   if (const auto& partition = queue.paused_partition)
     add({queue.name, {}, partition},
         fmt::format("{}/{} is paused{}", queue.name, *partition, others_label(pauses.partitions.size())),
-        queenctl("partition resume", {queue.name, *partition}));
+        queenctl_line("partition resume", {queue.name, *partition}));
 }
 
 void advise_on_stall(const query::QueueSummaryView& queue, const std::string& group,
@@ -61,7 +62,7 @@ void advise_on_stall(const query::QueueSummaryView& queue, const std::string& gr
   const auto add = [&](Rule rule, const std::string& title, std::string remedy) {
     out.add({rule, Severity::warning, Subject{queue.name, group, stall.partition},
              title + others_label(stall.partitions), std::move(remedy),
-             queenctl("partition describe", {queue.name, stall.partition}),
+             queenctl_line("partition describe", {queue.name, stall.partition}),
              stall.error.empty() ? std::nullopt : std::optional(stall.error)});
   };
   switch (stall.cause) {
@@ -72,14 +73,14 @@ void advise_on_stall(const query::QueueSummaryView& queue, const std::string& gr
                        others_label(stall.partitions)),
            "Pops cannot read compacted records. Those of the topic are refused, and those by namespace or "
            "task pass over the partition. Seek the group to a later message, or read the records with fetch.",
-           queenctl("partition describe", {queue.name, stall.partition})});
+           queenctl_line("partition describe", {queue.name, stall.partition})});
     case query::StallCause::hold:
       return add(
           Rule::held_partition,
           fmt::format("{} is held for {}, with {}", place, who, counted(stall.messages, "message")),
           fmt::format("Its head message has used up its attempts, and no consumer gets the partition. Fix "
                       "the cause and release it, or skip or dead-letter the message. `{}` lists all holds.",
-                      queenctl("queue holds", {queue.name})));
+                      queenctl_line("queue holds", {queue.name})));
     case query::StallCause::held_lease:
       return add(
           Rule::held_lease,
@@ -113,7 +114,7 @@ bool advise_on_unreadable(const QueueFacts& queue, const std::string& group, con
   out.add({Rule::unreadable_message, Severity::failure, Subject{name, group, partition},
            fmt::format("The next message of {} in {}/{} cannot be read", group_label(group), name, partition),
            "It stops its partition until it is repaired or skipped. /health lists the damaged files.",
-           queenctl("partition describe", {name, partition})});
+           queenctl_line("partition describe", {name, partition})});
   return true;
 }
 
@@ -133,7 +134,7 @@ bool advise_on_limit(const QueueFacts& queue, const std::string& group, query::L
          fmt::format("The backlog is in {}, and more consumers do not help. If this is not intended, raise "
                      "the limit or {}.",
                      counted(backlog.partitions, "partition"), other),
-         queenctl("queue limits", {name})});
+         queenctl_line("queue limits", {name})});
     return true;
   };
   // Check that the limit is still set, because the backlog may have been counted before the options changed.
@@ -197,7 +198,7 @@ void advise_on_slow_consumers(const QueueFacts& queue, const std::string& group,
                  : fmt::format("The backlog is in {}, and each has one holder at a time. Make the consumers "
                                "faster, pop larger batches, or use more partitions.",
                                counted(flow.backlog.partitions, "partition")),
-       queenctl("cg consumers", {group})});
+       queenctl_line("cg consumers", {group})});
 }
 
 // Returns the backlog to report for a group without consumers. A slow rate limit counts as reached long after
@@ -289,7 +290,7 @@ void advise_on_compaction(const QueueFacts& queue, AdviceList& out) {
            fmt::format("The topic grows until the group has caught up. {}, or delete the group if it is no "
                        "longer used.",
                        limited ? "Raise its limits or end its holds" : "Start its consumers"),
-           queenctl("cg consumers", {group})});
+           queenctl_line("cg consumers", {group})});
   }
   for (const auto& [sink, backlog] : counts.sinks)
     if (const auto age_us = overdue_us(queue, backlog))
@@ -323,7 +324,7 @@ void advise_on_drops(const query::QueueSummaryView& queue, AdviceList& out) {
                        counted(static_cast<std::uint64_t>(queue.dropped), "message")),
            "It keeps no dead letters, so after a message's last retry the later ones of its partition are "
            "delivered without it. Turn on deadLetterQueue, or set onExhausted to hold to keep the order.",
-           queenctl("queue configure --on-exhausted hold", {queue.name})});
+           queenctl_line("queue configure --on-exhausted hold", {queue.name})});
 }
 
 void advise_on_size(const std::string& name, const query::BoundedSize& size, AdviceList& out) {
@@ -344,7 +345,7 @@ void advise_on_read_failure(const query::ReadFailure& failure, AdviceList& out) 
            fmt::format("A pop by namespace or task could not read {}/{} for {} in the last minute",
                        failure.queue, failure.partition, group_label(failure.group)),
            "It serves the other queues instead, so its consumers may see no error. Fix the cause.",
-           queenctl("partition describe", {failure.queue, failure.partition}), failure.error});
+           queenctl_line("partition describe", {failure.queue, failure.partition}), failure.error});
 }
 
 }  // namespace
@@ -360,7 +361,7 @@ void advise_on_queue(const QueueFacts& queue, AdviceList& out) {
              fmt::format("{} has {}", summary.name,
                          counted(static_cast<std::uint64_t>(summary.dead_letters), "dead letter")),
              "Fix the cause of the errors, then redrive or purge them.",
-             queenctl("dlq redrive", {summary.name})});
+             queenctl_line("dlq redrive", {summary.name})});
   if (!summary.counts) out.complete = false;
   if (summary.counts && summary.counts->compacted) advise_on_compaction(queue, out);
   if (!summary.counts || summary.row.pauses.queue) return;

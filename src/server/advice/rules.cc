@@ -4,7 +4,6 @@
 
 #include <algorithm>
 
-#include "base/strings.h"
 #include "base/text.h"
 
 namespace queen::advice {
@@ -22,10 +21,6 @@ std::string link_of(Rule rule, const Subject& subject) {
   return "#/queues" + query;
 }
 
-std::string shell_word(std::string_view name) {
-  return !name.empty() && is_alphanumeric_or(name, "._-") ? std::string(name) : shell_quoted(name);
-}
-
 }  // namespace
 
 void AdviceList::add(Advice one) {
@@ -38,13 +33,6 @@ void AdviceList::add(Advice one) {
 
 std::string counted(std::uint64_t count, std::string_view noun) {
   return fmt::format("{} {}{}", count, noun, count == 1 ? "" : "s");
-}
-
-std::string queenctl(std::string_view command, std::initializer_list<std::string_view> names) {
-  std::string line = fmt::format("queenctl {}", command);
-  if (std::ranges::any_of(names, [](std::string_view name) { return name.starts_with('-'); })) line += " --";
-  for (const std::string_view name : names) line.append(" ").append(shell_word(name));
-  return line;
 }
 
 }  // namespace queen::advice

@@ -208,7 +208,5 @@ inline constexpr const char* kShowRecovery = "queenctl cluster recover --dry-run
 
 // Returns `1 message` or `2 messages`.
 std::string counted(std::uint64_t count, std::string_view noun);
-// Returns `queenctl <command> <names>`. Clients choose the names, so they are quoted for a shell.
-std::string queenctl(std::string_view command, std::initializer_list<std::string_view> names);
 
 }  // namespace queen::advice

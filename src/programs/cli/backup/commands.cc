@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "base/bytes.h"
+#include "base/quoting.h"
 #include "base/result.h"
 #include "base/strings.h"
 #include "base/text.h"
@@ -253,8 +254,7 @@ std::string group_settings_of(const broker::TenantGroups& tenants) {
 std::string directory_setting(const std::string& directory) {
   std::error_code error;
   const std::string canonical = std::filesystem::canonical(directory, error);
-  const std::string path = to_valid_utf8(error ? directory : canonical);
-  return "QUEEN_RAFT_DIR=" + (is_alphanumeric_or(path, "/._-") ? path : shell_quoted(path));
+  return "QUEEN_RAFT_DIR=" + quote_shell(error ? directory : canonical);
 }
 
 // Returns a text such as `group 2` or `groups 1, 3`.
@@ -352,8 +352,8 @@ void report_restore(Invocation& in, const broker::BackupManifest& manifest,
                     const std::optional<replica::Peer>& member) {
   std::string settings = "QUEEN_RAFT_REPLICATOR=local";
   if (member)
-    settings = fmt::format("QUEEN_RAFT_REPLICATOR=raft QUEEN_RAFT_NODE_ID={0} QUEEN_RAFT_PEERS={0}={1}/{2}",
-                           member->id.value, member->raft_address, member->http_address);
+    settings = fmt::format("QUEEN_RAFT_REPLICATOR=raft QUEEN_RAFT_NODE_ID={0} QUEEN_RAFT_PEERS={0}={1}",
+                           member->id.value, quote_shell(member->raft_address + "/" + member->http_address));
   settings = directory_setting(*in.text("DIRECTORY")) + " " + settings + group_settings_of(manifest.tenants);
   in.out().result(backup_summary(manifest).text("settings", settings).str(),
                   fmt::format("Restored {}. Start the node with {}", describe_backup(manifest), settings));

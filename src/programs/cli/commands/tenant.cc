@@ -1,5 +1,6 @@
 // `queenctl tenant`: the control plane of the embedded proxy (docs/reference/control-plane.md).
 #include "auth/bearer.h"
+#include "base/quoting.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
@@ -54,9 +55,9 @@ void report_slots_left(Invocation& in, const JsonView& pass) {
       in.out().note(
           fmt::format("The slot of the source {} could not be dropped, and may fill the disk of {}:{}. In "
                       "the database {}, "
-                      "run: SELECT pg_drop_replication_slot('{}')",
+                      "run: SELECT pg_drop_replication_slot({})",
                       left["connector"].text(), left["host"].text(), left["port"].text(),
-                      left["database"].text(), left["slot"].text()));
+                      left["database"].text(), quote_literal(left["slot"].text())));
 }
 
 Outcome delete_tenant(Invocation& in) {

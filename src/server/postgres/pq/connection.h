@@ -12,6 +12,7 @@
 
 #include "base/async/task.h"
 #include "base/bytes.h"
+#include "base/quoting.h"
 #include "postgres/model/document.h"
 #include "postgres/model/error.h"
 
@@ -34,10 +35,8 @@ struct Statement {
   bool has_large_result = false;
 };
 
-// Returns `name` in double quotes, and `text` as a string literal, for use in SQL.
-std::string quote_identifier(std::string_view name);
+// Returns the schema and the name in double quotes, for use in SQL.
 std::string quote_table(const TableName& table);
-std::string quote_literal(std::string_view text);
 
 struct ConnectionOptions {
   std::string application_name;

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/quoting.h"
 #include "base/time_units.h"
 
 namespace queen::postgres {
@@ -47,11 +48,14 @@ Task<Done> SinkHolds::add(SinkLease& lease) {
 
 // The partition's name is left out, because it is the key of a row.
 ConnectorError SinkHolds::error_of(const LeasedPartition& leased, std::int64_t offset) const {
+  const TableName& progress = settings_.progress_table;
   const std::string lookup =
-      fmt::format("SELECT partition FROM {} WHERE sink = '{}' AND partition_uuid = '{}'",
-                  settings_.progress_table.text(), context_.name, leased.partition.uuid.str());
-  const std::string skip = fmt::format("queenctl partition skip {} PARTITION --cg {} --offset {}",
-                                       settings_.queue, settings_.consumer_group, offset);
+      fmt::format("SELECT partition FROM {}.{} WHERE sink = {} AND partition_uuid = {}",
+                  quote_identifier(progress.schema), quote_identifier(progress.name),
+                  quote_literal(context_.name), quote_literal(leased.partition.uuid.str()));
+  const std::string skip =
+      queenctl_line("partition skip", {settings_.queue, "PARTITION"},
+                    {{"--cg", settings_.consumer_group}, {"--offset", std::to_string(offset)}});
 
   return {Code::statement,
           fmt::format("a partition is held at offset {}, because {}. Remove the cause, and it continues by "

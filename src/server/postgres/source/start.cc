@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 
+#include "base/quoting.h"
 #include "base/time_units.h"
 #include "broker/quota/tenant_memory.h"
 #include "machine/model/topic.h"
@@ -229,11 +230,12 @@ class Start {
   // Records that the slot will be this source's, before it exists. A source reads and drops no other.
   Task<Done> claim_slot() {
     if (slot_ && !owns_slot_)
-      co_return ConnectorError{Code::slot_in_use,
-                               fmt::format("the slot {0} exists, and this connector has not made it; set "
-                                           "source.slot to another name, or, if "
-                                           "nothing needs it, run: SELECT pg_drop_replication_slot('{0}');",
-                                           settings_.slot)};
+      co_return ConnectorError{
+          Code::slot_in_use,
+          fmt::format("the slot {} exists, and this connector has not made it; set source.slot to "
+                      "another name, or, if nothing needs it, run: SELECT "
+                      "pg_drop_replication_slot({});",
+                      settings_.slot, quote_literal(settings_.slot))};
 
     pointer_ = Pointer{.epoch = static_cast<std::uint32_t>(context_.random.next()),
                        .resyncs = resyncs_,

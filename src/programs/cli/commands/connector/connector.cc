@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "base/quoting.h"
 #include "cli/commands/connector/document.h"
 #include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
@@ -24,8 +25,8 @@ constexpr Option kConnectorTimeout{"--timeout", Type::duration,
 Outcome report_started_connector(Invocation& in, const std::string& path, const std::string& body,
                                  const std::string& sentence) {
   if (!in.flag("wait")) {
-    in.out().result(body, fmt::format("{}; `queenctl connector describe {}` shows how it is doing", sentence,
-                                      *in.text("NAME")));
+    in.out().result(body, fmt::format("{}; `{}` shows how it is doing", sentence,
+                                      queenctl_line("connector describe", {*in.text("NAME")})));
     return {};
   }
 

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "base/clock.h"
+#include "base/quoting.h"
 #include "base/time_units.h"
 #include "cli/commands/connector/document.h"
 #include "cli/framework/interrupt.h"
@@ -165,7 +166,8 @@ Expected<std::string> await_connector(Invocation& in, const std::string& path) {
 
     if (connector["deleting"].is_true()) return Outcome(Exit::user, name + " is being deleted");
     if (!is_connector_enabled(connector))
-      return Outcome(Exit::user, fmt::format("{0} is disabled; run `queenctl connector enable {0}`", name));
+      return Outcome(Exit::user, fmt::format("{} is disabled; run `{}`", name,
+                                             queenctl_line("connector enable", {name})));
     if (phase == "running" || (phase == "streaming" && copy.is_null())) return body;
 
     // A connector keeps trying, so a caller who has set a limit waits through errors. The code `broker` also
