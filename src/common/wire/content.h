@@ -43,7 +43,9 @@ struct MetadataInput {
       field("header_list",
             "All headers, in order. If `headers` is also set, it must be the object that a response has "
             "beside this list."),
-      field("timestamp", "The producer's time: epoch milliseconds or an ISO 8601 instant.")};
+      field("timestamp", "The producer's time: an ISO 8601 instant, or the time since the epoch.")
+          .range(0, kMessageTimestampMsMax)
+          .in_milliseconds()};
 
   // Returns the payload of `content`'s value with these fields. Errors: bad_request, naming the field.
   RequestResult<Bytes> encode_with(MessageContent content) const;

@@ -2,7 +2,9 @@
 
 #include <boost/container/small_vector.hpp>
 #include <cmath>
+#include <ranges>
 
+#include "base/spelling.h"
 #include "base/time_units.h"
 #include "wire/client_forms.h"
 
@@ -40,9 +42,10 @@ bool holds_null(const Shape& shape) {
 std::string expectation(const Shape& shape, const Rule& rule, Fault fault) {
   if (!rule.expected_text.empty()) return std::string(rule.expected_text);
   if (fault == Fault::too_small || fault == Fault::too_large) {
-    const std::string_view unit = shape.json == JsonKind::string ? " bytes" : "";
+    const std::string_view measure = shape.json == JsonKind::string ? "bytes" : rule.unit;
+    const std::string unit = measure.empty() ? "" : fmt::format(" {}", measure);
     if (shape.json == JsonKind::number && rule.min != INT64_MIN && rule.max != INT64_MAX)
-      return fmt::format("between {} and {}", rule.min, rule.max);
+      return fmt::format("between {} and {}{}", rule.min, rule.max, unit);
     if (fault == Fault::too_small && rule.min != INT64_MIN)
       return fmt::format("at least {}{}", rule.min, unit);
     if (fault == Fault::too_large && rule.max != INT64_MAX)
@@ -259,8 +262,10 @@ Fault read_integer(const JsonValue& json, const Rule& rule, std::uint64_t& out) 
   return fault == Fault::none && number < 0 ? Fault::too_small : fault;
 }
 
-Fault Scalar<double>::read(const JsonValue& json, const Rule&, double& out) {
-  return parse_number(json.text, out) ? Fault::none : Fault::invalid;
+Fault Scalar<double>::read(const JsonValue& json, const Rule& rule, double& out) {
+  if (!parse_number(json.text, out)) return Fault::invalid;
+  if (rule.min != INT64_MIN && out < static_cast<double>(rule.min)) return Fault::too_small;
+  return rule.max != INT64_MAX && out > static_cast<double>(rule.max) ? Fault::too_large : Fault::none;
 }
 
 void Scalar<double>::write(JsonWriter& out, double value) {
@@ -323,6 +328,11 @@ std::optional<ReadError> read_parameters(const Parameters& parameters, const Sha
       return error;
   }
   return std::nullopt;
+}
+
+std::string spelling_hint(std::string_view name, const Shape& object) {
+  const auto meant = intended_name(name, object.fields | std::views::transform(&Field::name));
+  return meant ? fmt::format("; use {}", *meant) : "";
 }
 
 Status read_document(std::string_view text, const Shape& shape, void* out, std::string_view what) {

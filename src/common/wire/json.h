@@ -31,6 +31,10 @@ template <class T>
 using Parameters = std::vector<std::pair<std::string, std::string>>;
 std::optional<ReadError> read_parameters(const Parameters& parameters, const Shape& shape, void* out);
 
+// For the error about a field that the struct `object` lacks. Returns "; use NAME" if `name` is a misspelling
+// of one that it has, or else nothing.
+std::string spelling_hint(std::string_view name, const Shape& object);
+
 // Reads a stored document, which errors call `what`. Errors: corrupt.
 Status read_document(std::string_view text, const Shape& shape, void* out, std::string_view what);
 template <class T>

@@ -22,7 +22,7 @@ class Rule {
   }
 
  public:
-  std::string_view member{}, description{}, name{}, alias_name{}, category{};
+  std::string_view member{}, description{}, name{}, alias_name{}, category{}, unit{};
   std::int64_t min = INT64_MIN, max = INT64_MAX;
   bool is_required = false, clamps = false, is_literal = false, is_flattened = false, rejects_null = false;
   bool allows_empty = false;
@@ -43,15 +43,19 @@ class Rule {
   constexpr Rule not_null() const { return with(&Rule::rejects_null, true); }
   // In a URL, makes an empty string a value instead of absent, and an empty number absent instead of invalid.
   constexpr Rule allow_empty() const { return with(&Rule::allows_empty, true); }
-  // Inclusive limits of an integer, of the bytes of a string, or of the elements of an array.
+  // Inclusive limits of a number, of the bytes of a string, or of the elements of an array.
   constexpr Rule range(std::int64_t low, std::int64_t high = INT64_MAX) const {
     return with(&Rule::min, low).with(&Rule::max, high);
   }
   constexpr Rule non_empty() const { return with(&Rule::min, 1).expected("a non-empty string"); }
   // Like range(), but an integer beyond a limit is replaced by the limit.
-  constexpr Rule clamp(std::int64_t low, std::int64_t high = INT64_MAX) const {
+  constexpr Rule clamp(std::int64_t low, std::int64_t high) const {
     return range(low, high).with(&Rule::clamps, true);
   }
+  // The unit of a number, for errors and for the schema's `x-unit`. A count or an id has none.
+  constexpr Rule in_seconds() const { return with(&Rule::unit, "seconds"); }
+  constexpr Rule in_milliseconds() const { return with(&Rule::unit, "milliseconds"); }
+  constexpr Rule in_bytes() const { return with(&Rule::unit, "bytes"); }
   // Rejects integers that are written like `30.0` or `3e1`.
   constexpr Rule literal() const { return with(&Rule::is_literal, true); }
 

@@ -12,6 +12,7 @@ const void* default_of(const Shape& object, const Field& field) {
 }
 
 void write_limits(JsonWriter& out, JsonKind kind, const Rule& rule) {
+  if (rule.clamps) out.name("x-clamp").open('[').number(rule.min).number(rule.max).close(']');
   if (rule.clamps || kind == JsonKind::null) return;
   const std::string suffix = kind == JsonKind::number   ? "imum"
                              : kind == JsonKind::string ? "Length"
@@ -22,9 +23,8 @@ void write_limits(JsonWriter& out, JsonKind kind, const Rule& rule) {
 
 std::string description_of(const Rule& rule) {
   std::string text(rule.description);
-  if (rule.clamps && rule.max == INT64_MAX) text += fmt::format(" Raised to at least {}.", rule.min);
-  if (rule.clamps && rule.max != INT64_MAX)
-    text += fmt::format(" Clamped to between {} and {}.", rule.min, rule.max);
+  if (!rule.unit.empty()) text += fmt::format(" In {}.", rule.unit);
+  if (rule.clamps) text += fmt::format(" Clamped to between {} and {}.", rule.min, rule.max);
   if (!rule.alias_name.empty()) text += fmt::format(" Also accepted as `{}`.", rule.alias_name);
   return trim(text);
 }
@@ -38,6 +38,7 @@ void SchemaWriter::write(const Shape& shape, const Rule& rule, const void* defau
     if (const std::string json = to_json(shape, default_value); json != R"("")")
       out_.name("default").raw(json);
   if (const std::string text = description_of(rule); !text.empty()) out_.name("description").text(text);
+  if (!rule.unit.empty()) out_.name("x-unit").text(rule.unit);
   if (!rule.category.empty()) out_.name("x-category").text(rule.category);
   out_.close('}');
 }

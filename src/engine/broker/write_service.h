@@ -47,6 +47,8 @@ struct PopClient {
   // and leaves that thread only to wait. If this is empty, a reader thread is used.
   std::function<void(UniqueFunction<void()>)> post{};
   ConsumerView consumer{};
+  // How long after the deadline the client still waits for an attempt to lease messages that has begun.
+  std::int64_t grace_us = 0;
 };
 
 struct PushItemResponse {

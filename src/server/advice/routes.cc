@@ -16,10 +16,11 @@ struct AdviceQuery {
   std::int64_t lag_seconds = 300;
   std::size_t limit = 100;
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
-  static constexpr std::array kFields{
-      wire::field("queue", "Only this queue."),
-      wire::field("lag_seconds", "The age from which a backlog is reported.").range(0, INT32_MAX),
-      wire::field("limit", "The most pieces of advice.").range(1, 1000)};
+  static constexpr std::array kFields{wire::field("queue", "Only this queue."),
+                                      wire::field("lag_seconds", "The age from which a backlog is reported.")
+                                          .range(0, INT32_MAX)
+                                          .in_seconds(),
+                                      wire::field("limit", "The most pieces of advice.").range(1, 1000)};
 };
 BOOST_DESCRIBE_STRUCT(AdviceQuery, (), (queue, lag_seconds, limit))
 

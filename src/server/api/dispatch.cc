@@ -212,6 +212,7 @@ SharedContext serving_context(const Contexts& contexts, std::size_t group) {
 void add_route(http::Routes& routes, Route route, std::shared_ptr<const Contexts> contexts) {
   const auto endpoint = std::make_shared<const Endpoint>(std::move(route), std::move(contexts));
   const auto handler = [endpoint](http::Request&& request, http::Responder responder) {
+    request::remove_byte_order_mark(request.body);
     const std::uint64_t bytes = decoded_size(request.body);
     if (bytes < kLargeRequestBytes) return endpoint->handle(std::move(request), std::move(responder), bytes);
     // Parsing 60 MiB takes about half a second, in which this thread would serve nobody else.

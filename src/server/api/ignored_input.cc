@@ -9,6 +9,7 @@
 #include "api/route.h"
 #include "api/routes/messages.h"
 #include "base/invariant.h"
+#include "base/spelling.h"
 #include "base/text.h"
 #include "base/time_units.h"
 
@@ -17,39 +18,44 @@ namespace {
 
 constexpr std::size_t kRouteParametersMax = 64;
 
+// Routes differ in what they call the consumer group. A pop without it would take another group's messages.
+constexpr std::array<std::string_view, 2> kGroupParameters{"consumerGroup", "group"};
+
 UnknownName default_treatment(const Route& route) {
-  if (route.method == Method::get || route.permission.access == Access::read_only) return UnknownName::report;
-  return route.method == Method::del ? UnknownName::reject : UnknownName::reject_misspelled;
+  const bool deletes = route.method == Method::del && route.permission.access != Access::read_only;
+  return deletes ? UnknownName::reject : UnknownName::reject_misspelled;
 }
 
-std::string folded_name(std::string_view name) {
-  std::string out = lower_ascii(name);
-  std::erase_if(out, [](char c) { return c == '_' || c == '-'; });
-  return out;
-}
-
-bool is_misspelling(std::string_view sent, std::string_view known) {
-  constexpr std::size_t kTypoBytesMin = 5;  // one letter makes another word of a shorter name
-  if (sent.size() > 2 * known.size() + 2) return false;
-  const std::string folded_sent = folded_name(sent), folded_known = folded_name(known);
-  std::string_view a = folded_sent, b = folded_known;
-  if (b.size() < kTypoBytesMin) return a == b;
-  for (; !a.empty() && !b.empty() && a.front() == b.front(); b.remove_prefix(1)) a.remove_prefix(1);
-  for (; !a.empty() && !b.empty() && a.back() == b.back(); b.remove_suffix(1)) a.remove_suffix(1);
-  const bool swapped = a.size() == 2 && b.size() == 2 && a[0] == b[1] && a[1] == b[0];
-  return swapped || (a.size() <= 1 && b.size() <= 1);
+// Returns the route's name for the consumer group, if the unknown parameter `name` is the other one.
+std::optional<std::string_view> group_parameter_for(std::string_view name,
+                                                    std::span<const std::string_view> known) {
+  const auto is_sent = [name](std::string_view one) { return is_same_name(name, one); };
+  if (std::ranges::none_of(kGroupParameters, is_sent)) return std::nullopt;
+  const auto own = std::ranges::find_first_of(known, kGroupParameters);
+  return own != known.end() ? std::optional(*own) : std::nullopt;
 }
 
 }  // namespace
 
 void IgnoredInput::add_unknown(std::string_view parent, std::string_view name,
                                std::span<const std::string_view> known, UnknownName treatment) {
-  if (treatment == UnknownName::report || error_) return add(parent, name);
-  const auto meant =
-      std::ranges::find_if(known, [name](std::string_view one) { return is_misspelling(name, one); });
-  if (meant == known.end() && treatment != UnknownName::reject) return add(parent, name);
+  if (error_ || reject_misspelled(parent, name, known)) return;
+  if (treatment == UnknownName::reject) return reject_unknown(parent, name, std::nullopt);
+  add(parent, name);
+}
+
+bool IgnoredInput::reject_misspelled(std::string_view parent, std::string_view name,
+                                     std::span<const std::string_view> known) {
+  const auto meant = intended_name(name, known);
+  if (meant) reject_unknown(parent, name, meant);
+  return meant.has_value();
+}
+
+void IgnoredInput::reject_unknown(std::string_view parent, std::string_view name,
+                                  std::optional<std::string_view> meant) {
+  if (error_) return;
   error_ = bad_request(fmt::format("{} in {} is unknown; {}", request::quoted_excerpt(name), parent,
-                                   meant == known.end() ? "remove it" : fmt::format("use {}", *meant)));
+                                   meant ? fmt::format("use {}", *meant) : "remove it"));
 }
 
 void IgnoredInput::reject(const UnsupportedInput& input) {
@@ -87,9 +93,8 @@ bool WarningLimiter::admit(const std::string& warning, std::int64_t now_us) {
 }
 
 KnownInput::KnownInput(const Route& route)
-    : reports_body_(route.input.checks == BodyChecks::all),
+    : checks_(route.input.checks),
       outer_(route.input.unknown_names.value_or(default_treatment(route))),
-      inner_(std::min(outer_, UnknownName::reject_misspelled)),
       unsupported_(route.input.unsupported) {
   for (const wire::Shape* query : route.input.queries) add_shape(*query, "query");
   query_ = std::exchange(fields_, {})["query"];
@@ -97,6 +102,7 @@ KnownInput::KnownInput(const Route& route)
   if (route.input.checks == BodyChecks::none) return;
   fields_.try_emplace("body");
   if (route.input.body != nullptr) add_shape(*route.input.body, "body");
+  if (route.input.flat_body != nullptr) add_shape(*route.input.flat_body, "body");
 }
 
 // Alternatives are merged, and the elements of an array share its path.
@@ -126,6 +132,8 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
     const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
     if (const auto* input = find_unsupported("query", name); input != nullptr && !parameter->second.empty())
       out.reject(*input);
+    else if (const auto meant = index == query_.size() ? group_parameter_for(name, query_) : std::nullopt)
+      out.reject_unknown("query", name, meant);
     else if (index == query_.size())
       out.add_unknown("query", name, query_, outer_);
     else if (seen[index])
@@ -152,8 +160,11 @@ void KnownInput::check_object(JsonScanner& scanner, const std::string& path, Ign
     const bool is_null = scanner.peek() == 'n';
     if (const auto* input = find_unsupported(path, name); input != nullptr && !is_null)
       out.reject(*input);
-    else if (!is_known && reports_body_)
-      out.add_unknown(path, name, known->second, path == "body" && !is_null ? outer_ : inner_);
+    else if (!is_known && checks_ == BodyChecks::all)
+      out.add_unknown(path, name, known->second,
+                      path == "body" && !is_null ? outer_ : UnknownName::reject_misspelled);
+    else if (!is_known && checks_ == BodyChecks::misspellings)
+      out.reject_misspelled(path, name, known->second);
     if (is_known && (scanner.peek() == '{' || scanner.peek() == '['))
       check_body(scanner, path + '.' + name, out);
     else
@@ -168,7 +179,8 @@ IgnoredInput KnownInput::unknown_in(const Request& request) const {
     if (name != "authorization" || !request.http.principal) out.add("header", name);
   }
   check_query(request.http.query, out);
-  if ((!reports_body_ && unsupported_.empty()) || request.http.body.empty()) return out;
+  const bool checks_names = checks_ == BodyChecks::all || checks_ == BodyChecks::misspellings;
+  if ((!checks_names && unsupported_.empty()) || request.http.body.empty()) return out;
   const std::string_view body = json_part(request.http.body);
   JsonScanner scanner(body);
   IgnoredInput with_body = out;

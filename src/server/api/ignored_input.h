@@ -1,6 +1,6 @@
 // Reports the parts of a request that had no effect, in the `Queen-Ignored` response header and in the log.
-// They are not errors, because clients send optional fields to brokers that may not know them. A write is
-// rejected instead where it would otherwise take effect without a part that its sender relies on.
+// They are not errors, because clients send optional fields to brokers that may not know them. A request is
+// rejected instead if it misspells a known name, because its sender relies on that part.
 #pragma once
 
 #include <cstdint>
@@ -31,15 +31,15 @@ RequestError too_many_elements(std::string_view path, std::size_t elements_max =
 
 // How a route treats a name that it does not know.
 enum class UnknownName : std::uint8_t {
-  report,
-  reject_misspelled,  // one that differs from a known name in case, in `_` and `-`, or by one typing error
+  reject_misspelled,  // as base/spelling.h defines it, and report the others
   reject,
 };
 
 // What is checked in a body before the handler runs. The handler must do the rest.
 enum class BodyChecks : std::uint8_t {
-  all,     // unknown fields and the limits
-  limits,  // only the number of elements and fields
+  all,           // unknown fields and the limits
+  misspellings,  // misspelled fields and the limits
+  limits,        // only the number of elements and fields
   none,
 };
 
@@ -52,7 +52,7 @@ struct UnsupportedInput {
 inline constexpr std::string_view kFilteredGroups =
     "filtered consumer groups; filter in the consumer, or push to separate queues";
 
-// Up to 16 distinct names, such as `query.bacth` or `body.items.partiton`.
+// Up to 16 distinct names, such as `query.delay` or `body.items.priority`.
 class IgnoredInput {
  public:
   // `name` may be any bytes: it is shortened and percent-encoded.
@@ -60,6 +60,12 @@ class IgnoredInput {
   // Adds a name that is not among `known`, or makes it the error of the request.
   void add_unknown(std::string_view parent, std::string_view name, std::span<const std::string_view> known,
                    UnknownName treatment = UnknownName::reject_misspelled);
+  // Makes a name that is not among `known` the error of the request if it is misspelled. Returns whether it
+  // is.
+  bool reject_misspelled(std::string_view parent, std::string_view name,
+                         std::span<const std::string_view> known);
+  // Makes it the error of the request, unless there is one. `meant` is the name to use instead, if any.
+  void reject_unknown(std::string_view parent, std::string_view name, std::optional<std::string_view> meant);
   // Makes it the error of the request, in place of any other.
   void reject(const UnsupportedInput& input);
   bool empty() const { return names_.empty(); }
@@ -103,9 +109,8 @@ class KnownInput {
   void check_body(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
   void check_object(JsonScanner& scanner, const std::string& path, IgnoredInput& out) const;
 
-  bool reports_body_ = false;  // false if the handler reports unknown fields itself
-  // For the query and the body's top level, and for the objects below it.
-  UnknownName outer_ = UnknownName::report, inner_ = UnknownName::report;
+  BodyChecks checks_;
+  UnknownName outer_;    // for the query and the body's top level
   ElementCounts lists_;  // the path of each array, with a count of 0
   std::vector<std::string_view> query_;
   std::vector<UnsupportedInput> unsupported_;

@@ -91,7 +91,7 @@ struct RaftGroupQuery {
   std::int64_t group = 0;
   std::optional<std::uint64_t> node;
   static constexpr std::array kFields{
-      field("group", "The Raft group."),
+      field("group", "The Raft group.").range(0),
       field("node", "The node that must respond. By default it is this one, if it has the group.").range(1)};
 };
 BOOST_DESCRIBE_STRUCT(RaftGroupQuery, (), (group, node))
@@ -112,7 +112,7 @@ struct Route {
   };
   struct Input {
     std::vector<const wire::Shape*> queries;
-    const wire::Shape* body = nullptr;
+    const wire::Shape *body = nullptr, *flat_body = nullptr;
     bool body_required = false;
     std::optional<UnknownName> unknown_names;
     BodyChecks checks = BodyChecks::all;
@@ -189,11 +189,16 @@ struct Route {
   Route& optional_body() {
     return set(input.body, &wire::kShape<T, wire::Use::read>);
   }
-  // For the query and the body's top level. By default a read reports unknown names and a write rejects
-  // misspelled ones. A deletion rejects all, because any of them may be meant to narrow it.
+  // Further fields that the handler accepts at the body's top level. OpenAPI does not list them.
+  template <class T>
+  Route& flat_body() {
+    return set(input.flat_body, &wire::kShape<T, wire::Use::read>);
+  }
+  // For the query and the body's top level. By default misspelled names are rejected and others are reported.
+  // A deletion rejects all, because any of them may be meant to narrow it.
   Route& unknown_names(UnknownName treatment) { return set(input.unknown_names, treatment); }
   Route& body_checks(BodyChecks checks) { return set(input.checks, checks); }
-  // A field of the body is found only with BodyChecks::limits or BodyChecks::all.
+  // A field of the body is not found with BodyChecks::none.
   Route& unsupported(UnsupportedInput one) {
     input.unsupported.push_back(one);
     return *this;

@@ -84,8 +84,8 @@ OrResponse<void> read_body(std::string_view body, const wire::Shape& shape, void
   for (const wire::Field& field : shape.fields) known.insert(field.name);
   for (const std::string_view name : fields->names())
     if (!known.contains(name))
-      return invalid(fmt::format("unknown field {}; the fields are {}", request::quoted_excerpt(name),
-                                 fmt::join(known, ", ")));
+      return invalid(fmt::format("unknown field {}{}; the fields are {}", request::quoted_excerpt(name),
+                                 wire::spelling_hint(name, shape), fmt::join(known, ", ")));
   return {};
 }
 

@@ -1,6 +1,7 @@
 #include "proxy/proxy.h"
 
 #include "base/invariant.h"
+#include "base/spelling.h"
 #include "broker/broker.h"
 #include "broker/health.h"
 #include "placement/relay.h"
@@ -8,6 +9,7 @@
 #include "proxy/gateway/client_address.h"
 #include "proxy/gateway/connector_plans.h"
 #include "proxy/gateway/gateway.h"
+#include "request/names.h"
 
 namespace queen::proxy {
 namespace {
@@ -28,7 +30,19 @@ void respond_with_health(const Context& context, const http::Handler& of_broker,
   of_broker(std::move(request), std::move(responder));
 }
 
+std::optional<http::Response> check_input(const Route& route, const http::Request& request) {
+  if (const auto error = request::check_is_text(request.body))
+    return error_response(ErrorCode::invalid, error->error);
+  const std::string_view known = route.options.parameter;
+  for (const auto& [name, value] : request.query_parameters())
+    if (!known.empty() && name != known && is_similar_name(name, known))
+      return error_response(ErrorCode::invalid, fmt::format("{} in query is unknown; use {}",
+                                                            request::quoted_excerpt(name), known));
+  return std::nullopt;
+}
+
 Task<http::Response> respond(Services& proxy, const Route& route, const http::Request& request) {
+  if (auto refusal = check_input(route, request)) co_return *std::move(refusal);
   if (route.options.needs_sinks && !proxy.sinks.runs_sinks)
     co_return error_response(ErrorCode::s3_unavailable, "this node runs no sinks; set QUEEN_S3_EMBEDDED");
   if (route.options.caught_up) {
@@ -43,6 +57,7 @@ Task<http::Response> respond(Services& proxy, const Route& route, const http::Re
 }
 
 Task<void> run_handler(Services& proxy, Route route, http::Request request, http::Responder responder) {
+  request::remove_byte_order_mark(request.body);
   try {
     responder.send(co_await respond(proxy, route, request));
   } catch (const std::exception& failure) {

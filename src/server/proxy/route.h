@@ -47,6 +47,7 @@ struct RouteOptions {
   // What a member who is restricted by rules needs on the workspace. A new key or member has no rules, so the
   // default is what it takes to change rules.
   auth::Action on_workspace = auth::Action::alter;
+  std::string_view parameter{};  // of the query, if the handler reads one; a misspelling of it is refused
 };
 
 struct Route {

@@ -1,5 +1,7 @@
 #include "request/names.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 
 #include "base/text.h"
@@ -20,6 +22,34 @@ bool may_be_too_deep(std::string_view json) {
   return false;
 }
 
+// `json` need not be valid.
+bool is_too_deep(std::string_view json) {
+  std::size_t depth = 0;
+  bool in_string = false;
+  for (std::size_t at = 0; at < json.size() && depth <= kNestingMax; ++at) {
+    const char c = json[at];
+    if (in_string && c == '\\')
+      ++at;
+    else if (c == '"')
+      in_string = !in_string;
+    else if (!in_string && (c == '{' || c == '['))
+      ++depth;
+    else if (!in_string && (c == '}' || c == ']') && depth > 0)
+      --depth;
+  }
+  return depth > kNestingMax;
+}
+
+struct ForeignFormat {
+  std::string_view magic, problem;
+};
+constexpr ForeignFormat kForeignFormats[] = {{"\x1f\x8b", "is compressed with gzip; decompress it"},
+                                             {"\x28\xb5\x2f\xfd", "is compressed with zstd; decompress it"},
+                                             {"PK\x03\x04", "is a ZIP archive; extract it"},
+                                             {"PAR1", "is a Parquet file; convert it to JSON"},
+                                             {"\xff\xfe", "is UTF-16; convert it to UTF-8"},
+                                             {"\xfe\xff", "is UTF-16; convert it to UTF-8"}};
+
 }  // namespace
 
 bool names_fit(std::string_view tenant, std::string_view queue, std::string_view partition,
@@ -38,13 +68,31 @@ std::string quoted_excerpt(std::string_view text) {
   return "'" + to_valid_utf8(text.substr(0, kExcerptBytes)) + (text.size() > kExcerptBytes ? "...'" : "'");
 }
 
-RequestResult<JsonValue> body_value(std::string_view body) {
+void remove_byte_order_mark(std::string& body) {
+  constexpr std::string_view kMark = "\xef\xbb\xbf";
+  if (body.starts_with(kMark)) body.erase(0, kMark.size());
+}
+
+std::optional<RequestError> check_is_text(std::string_view body) {
+  for (const auto& [magic, problem] : kForeignFormats)
+    if (body.starts_with(magic))
+      return RequestError{ErrorCode::bad_body, fmt::format("the body {}", problem)};
   if (!is_utf8(body)) return RequestError{ErrorCode::bad_body, "the body is not UTF-8"};
+  return std::nullopt;
+}
+
+RequestResult<JsonValue> body_value(std::string_view body) {
+  if (auto error = check_is_text(body)) return *std::move(error);
   JsonScanner scanner(body);
   JsonValue value;
-  if (!scanner.value(value) || !scanner.done())
-    return RequestError{ErrorCode::bad_body, "the body is not JSON, or nested deeper than 1024"};
-  return value;
+  const bool has_value = scanner.value(value);
+  if (has_value && scanner.peek() == '{')
+    return RequestError{ErrorCode::bad_body, "the body has several JSON values; send one"};
+  if (has_value && scanner.done()) return value;
+  if (is_too_deep(body))
+    return RequestError{ErrorCode::bad_body,
+                        fmt::format("the body is nested deeper than {} levels", kNestingMax)};
+  return RequestError{ErrorCode::bad_body, "the body is not JSON"};
 }
 
 RequestResult<JsonFields> body_fields(std::string_view body) {

@@ -23,6 +23,10 @@ RequestError name_too_long();
 // Truncates and quotes client input for use in an error message.
 std::string quoted_excerpt(std::string_view text);
 
+// Removes a UTF-8 byte order mark, which RFC 8259 (section 8.1) allows a parser to ignore.
+void remove_byte_order_mark(std::string& body);
+// Refuses a body that is not UTF-8 text, and names its format if that is a known one. Errors: bad_body.
+std::optional<RequestError> check_is_text(std::string_view body);
 // Checks that `body` is exactly one UTF-8 JSON value and returns a view of it. Errors: bad_body.
 RequestResult<JsonValue> body_value(std::string_view body);
 // Like body_value(), for a body that must be an object.

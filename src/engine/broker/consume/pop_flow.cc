@@ -216,6 +216,7 @@ Task<RequestResult<PopResponse>> PopFlow::pop(machine::Command& command, bool wa
                .pinned = pinned,
                .stop_claiming_at = command.deadline_mono_us - margin_us,
                .client = std::move(client)};
+  command.deadline_mono_us += call.client.grace_us;
 
   waiters_.enter(call);
   auto response = co_await claim_and_deliver(call, command, wait);

@@ -76,11 +76,11 @@ std::optional<RequestError> set_options(store::QueueRow& row, const ConfigureCom
       } else if constexpr (std::is_integral_v<Value>) {
         if (integer == nullptr) return std::nullopt;
         const std::int64_t number = integer->value_or(defaults.*member);
-        if (!option.clamps && (number < option.min || number > option.max))
+        if (number < option.min || number > option.max)
           return option_out_of_range(
               option.name, option.min, option.max,
               option.unit == QueueOption::Unit::thousandths ? store::QueueRow::kPermille : 1);
-        row.*member = static_cast<Value>(std::clamp(number, option.min, option.max));
+        row.*member = static_cast<Value>(number);
         if (option.inactive != nullptr) row.*option.inactive = 0;
       } else if (text != configure.texts.end()) {
         if (!text->second)

@@ -18,7 +18,7 @@ struct QueueOption {
   using Label = std::optional<std::string>;
   // The unit of a queue option. With `thousandths`, clients see a fraction, while commands and the stored row
   // have a thousand times that value.
-  enum class Unit : std::uint8_t { none, seconds, milliseconds, thousandths };
+  enum class Unit : std::uint8_t { none, seconds, milliseconds, bytes, thousandths };
 
   std::string_view name;  // the option's name in JSON and in ConfigureCommand
   std::variant<bool Row::*, std::int32_t Row::*, std::int64_t Row::*, std::string Row::*, Label Row::*,
@@ -32,8 +32,8 @@ struct QueueOption {
   std::string_view flag;
   std::string_view help;  // the option's help text, without the unit or a full stop
   Unit unit = Unit::none;
-  std::int64_t min = INT32_MIN, max = INT32_MAX;
-  bool clamps = false;  // if set, a value outside `min`..`max` becomes the nearest limit instead of an error
+  // The range of a new value. A stored one may lie outside it, because earlier releases accepted more.
+  std::int64_t min = 0, max = INT32_MAX;
   // The data version that the cluster must have before the option can be set to anything but its default.
   std::uint32_t data_version = kDataVersionMin;
   std::string_view topic_config = {};  // the option's name as a Kafka topic config, if it has one
@@ -52,9 +52,6 @@ struct QueueOption {
   }
   constexpr QueueOption within(std::int64_t low, std::int64_t high = INT32_MAX) const {
     return with(&QueueOption::min, low).with(&QueueOption::max, high);
-  }
-  constexpr QueueOption clamped(std::int64_t low, std::int64_t high = INT32_MAX) const {
-    return within(low, high).with(&QueueOption::clamps, true);
   }
   constexpr QueueOption since(std::uint32_t version, std::int32_t Row::* before = nullptr) const {
     return with(&QueueOption::data_version, version).with(&QueueOption::inactive, before);
@@ -90,22 +87,26 @@ inline constexpr auto kForDelivery = std::to_array<Option>({
         .within(-1'000'000'000, 1'000'000'000)
         .since(kPacedDeliveryVersion, &Row::inactive_priority)
         .in_kafka("queen.priority"),
-    {"leaseTime", &Row::lease_time, kDelivery, "--lease-time", "How long a consumer has to acknowledge a pop",
-     seconds},
+    Option{"leaseTime", &Row::lease_time, kDelivery, "--lease-time",
+           "How long a consumer has to acknowledge a pop", seconds}
+        .within(1),
     {"retryLimit", &Row::retry_limit, kRetries, "--retry-limit", "Redeliveries after failed acks"},
     {"retryDelay", &Row::retry_delay, kRetries, "--retry-delay",
      "How long a failed ack holds the partition for that group", milliseconds},
-    Option{"maxDeliveries", &Row::max_deliveries, kRetries, "--max-deliveries",
-           "Expired leases after which a message is dead-lettered; 0 is off"}
-        .within(0),
+    {"maxDeliveries", &Row::max_deliveries, kRetries, "--max-deliveries",
+     "Expired leases after which a message is dead-lettered; 0 is off"},
     Option{"maxSize", &Row::max_size, kLimits, "--max-size",
            "The backlog of the slowest group at which pushes are refused; 0 is no limit"}
-        .within(0)
         .since(kPacedDeliveryVersion, &Row::inactive_max_size)
         .in_kafka("queen.max.size"),
-    Option{"maxQueueSize", &Row::max_size, {}, {}, "An older name of maxSize"}.within(0).since(
-        kPacedDeliveryVersion, &Row::inactive_max_size),
-    Option{"ttl", &Row::ttl, {}, {}, "To remove messages by age, use retentionSeconds with retentionEnabled"}
+    Option{"maxQueueSize", &Row::max_size, {}, {}, "An older name of maxSize"}.since(kPacedDeliveryVersion,
+                                                                                     &Row::inactive_max_size),
+    Option{"ttl",
+           &Row::ttl,
+           {},
+           {},
+           "To remove messages by age, use retentionSeconds with retentionEnabled",
+           seconds}
         .without_effect(),
     {"deadLetterQueue", &Row::dead_letter_queue, kRetries, "--dead-letter-queue",
      "Dead-letters a message that exceeds the retry limit"},
@@ -115,9 +116,8 @@ inline constexpr auto kForDelivery = std::to_array<Option>({
      "The time from a push until its messages can be popped", seconds},
     {"windowBuffer", &Row::window_buffer, kDelivery, "--window-buffer",
      "How long a partition collects messages before it delivers them", seconds},
-    Option{"windowBufferMaxSeconds", &Row::window_buffer_max_seconds, kDelivery, "--window-buffer-max",
-           "The longest wait of the oldest message while pushes keep arriving", seconds}
-        .clamped(0),
+    {"windowBufferMaxSeconds", &Row::window_buffer_max_seconds, kDelivery, "--window-buffer-max",
+     "The longest wait of the oldest message while pushes keep arriving", seconds},
 });
 
 // The queue options that control how messages and their ids are stored, and for how long.
@@ -132,13 +132,15 @@ inline constexpr auto kForStorage = std::to_array<Option>({
      "Encrypts new payloads with QUEEN_ENCRYPTION_KEY"},
     {"maxWaitTimeSeconds", &Row::max_wait_time_seconds, kRetention, "--max-wait-time",
      "The age at which messages are removed in any case; 0 is off", seconds},
-    Option{
-        "minPopWaitTime", &Row::min_pop_wait_time, {}, {}, "To collect messages for a pop, use windowBuffer"}
-        .clamped(0, 60'000)
+    Option{"minPopWaitTime",
+           &Row::min_pop_wait_time,
+           {},
+           {},
+           "To collect messages for a pop, use windowBuffer",
+           milliseconds}
         .without_effect(),
-    Option{"dedupWindowSeconds", &Row::dedup_window_seconds, kDelivery, "--dedup-window",
-           "How long a partition remembers a transaction id", seconds}
-        .clamped(0),
+    {"dedupWindowSeconds", &Row::dedup_window_seconds, kDelivery, "--dedup-window",
+     "How long a partition remembers a transaction id", seconds},
     {"retentionSinkHold", &Row::retention_sink_hold, kRetention, "--sink-hold",
      "A sink that must commit a message before retention removes it"},
     Option{"retentionSinkHoldMaxSeconds", &Row::retention_sink_hold_max_seconds, kRetention,
@@ -151,9 +153,8 @@ inline constexpr auto kForBackoff = std::to_array<Option>({
     Option{"retryMultiplier", &Row::retry_multiplier_permille, kRetries, "--retry-multiplier",
            "Multiplies the retry delay after each further failure; 1 to 100", thousandths}
         .within(1000, 100'000),
-    Option{"retryDelayMax", &Row::retry_delay_max, kRetries, "--retry-delay-max",
-           "The longest retry delay; 0 is no limit", milliseconds}
-        .within(0),
+    {"retryDelayMax", &Row::retry_delay_max, kRetries, "--retry-delay-max",
+     "The longest retry delay; 0 is no limit", milliseconds},
     Option{"retryJitter", &Row::retry_jitter_permille, kRetries, "--retry-jitter",
            "Shortens each retry delay at random by up to this fraction; 0 to 1", thousandths}
         .within(0, 1000),
@@ -168,7 +169,7 @@ inline constexpr auto kForHistory = std::to_array<Option>({
         .within(0, INT64_MAX)
         .since(kKafkaStorageVersion),
     Option{"retentionBytes", &Row::retention_bytes, kRetention, "--retention-bytes",
-           "How many bytes of its newest messages each partition keeps, uncompressed; 0 is no limit"}
+           "How many bytes of its newest messages each partition keeps, uncompressed; 0 is no limit", bytes}
         .within(0, INT64_MAX)
         .since(kKafkaStorageVersion),
 });
@@ -177,7 +178,6 @@ inline constexpr auto kForHistory = std::to_array<Option>({
 inline constexpr auto kForPacing = std::to_array<Option>({
     Option{"maxConcurrency", &Row::max_concurrency, kLimits, "--max-concurrency",
            "How many partitions a group may hold at once; 0 is no limit"}
-        .within(0)
         .since(kPacedDeliveryVersion)
         .in_kafka("queen.max.concurrency"),
     Option{"rateLimit", &Row::rate_limit, kLimits, "--rate-limit",
@@ -198,12 +198,10 @@ inline constexpr auto kForDeadLetters = std::to_array<Option>({
         .in_kafka("queen.on.exhausted"),
     Option{"deadLetterRetentionSeconds", &Row::dead_letter_retention_seconds, kRetention,
            "--dead-letter-retention", "The age at which dead letters are removed; 0 is off", seconds}
-        .within(0)
         .since(kPacedDeliveryVersion)
         .in_kafka("queen.dead.letter.retention.seconds"),
     Option{"maxDeadLetters", &Row::max_dead_letters, kRetention, "--max-dead-letters",
            "How many of its newest dead letters the queue keeps; 0 is no limit"}
-        .within(0)
         .since(kPacedDeliveryVersion)
         .in_kafka("queen.max.dead.letters"),
 });

@@ -46,7 +46,7 @@ struct RulesChange {
   std::optional<std::uint64_t> version;
   static constexpr std::array kFields{
       field("grants", "At most 256.").required(),
-      field("version", "If set, the version that the rules must still have.")};
+      field("version", "If set, the version that the rules must still have.").range(0)};
 };
 BOOST_DESCRIBE_STRUCT(RulesChange, (), (grants, version))
 

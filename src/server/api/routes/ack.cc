@@ -226,7 +226,8 @@ Task<Reply<std::vector<AckResult>, AckCounts>> ack(Request& request) {
 
 struct ExtendRequest {
   std::int64_t seconds = 60;
-  static constexpr std::array kFields{field("seconds", "The new duration, from now.").clamp(1, INT32_MAX)};
+  static constexpr std::array kFields{
+      field("seconds", "The new duration, from now.").clamp(1, INT32_MAX).in_seconds()};
 };
 BOOST_DESCRIBE_STRUCT(ExtendRequest, (), (seconds))
 struct Extended {

@@ -449,6 +449,7 @@ struct ChangeQuery {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{field("timeout_ms", "Longest wait for the change.")
                                           .range(1, 120'000)
+                                          .in_milliseconds()
                                           .range_error("{} must be from 1 to 120000")};
 };
 BOOST_DESCRIBE_STRUCT(ChangeQuery, (), (timeout_ms))
@@ -514,6 +515,7 @@ struct Promotion : Force {
   static constexpr std::array kFields{
       field("ids").range(1, replica::kMembersMax).expected(kNodeListText),
       field("id", "Instead of `ids`, for one learner.")
+          .range(1)
           .error("ids must be a list of 1 to 64 integers from 1 to 9223372036854775807")};
 };
 BOOST_DESCRIBE_STRUCT(Promotion, (Force), (ids, id))

@@ -31,6 +31,21 @@ struct Configure {
 };
 BOOST_DESCRIBE_STRUCT(Configure, (), (queue, mode, namespace_, task, options))
 
+template <class T>
+bool has_field(std::string_view name) {
+  return std::ranges::count(wire::kShape<T, wire::Use::read>.fields, name, &wire::Field::name) > 0;
+}
+
+// Refuses an option beside `options`, unless that has it too.
+std::optional<RequestError> check_nothing_beside(std::string_view body, const JsonFields& options) {
+  const auto top = request::body_fields(body);
+  if (!top) return top.error();
+  for (const std::string_view name : top->names())
+    if (has_field<OptionChanges>(name) && !has_field<Configure>(name) && options.find(name) == nullptr)
+      return bad_request(fmt::format("{} is beside options; move it into options", name));
+  return std::nullopt;
+}
+
 RequestResult<OptionChanges> read_options(const Request& request, const Configure& in) {
   OptionChanges out;
   if (in.options.is_null()) {
@@ -40,7 +55,9 @@ RequestResult<OptionChanges> read_options(const Request& request, const Configur
   } else {
     const JsonValue options = wire::as_object(in.options);
     if (options.kind != JsonKind::object) return bad_request("options must be an object");
-    if (!JsonFields::of(options)) return bad_body("an option's name has a lone surrogate");
+    const auto fields = JsonFields::of(options);
+    if (!fields) return bad_body("an option's name has a lone surrogate");
+    if (auto error = check_nothing_beside(request.http.body, *fields)) return *error;
     // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
     if (auto error = wire::read(options, out)) return *error;
   }
@@ -114,11 +131,6 @@ std::optional<RequestError> add_options(Request& request, machine::ConfigureComm
   return machine::check_options(request.broker().queries().state().rows().read(), command);
 }
 
-template <class T>
-bool has_field(std::string_view name) {
-  return std::ranges::count(wire::kShape<T, wire::Use::read>.fields, name, &wire::Field::name) > 0;
-}
-
 // Lists the fields that have no effect. These are not errors, because published clients send them.
 std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
                                      const machine::ConfigureCommand& command, const store::QueueRow& row) {
@@ -135,16 +147,19 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
     if (!has_field<OptionChanges>(name))
       warn(name, "is not a queue option and was ignored");
     else if (nested)
-      warn(name, "was ignored; move it into 'options'");
+      warn(name, "was ignored, because 'options' has it too");
   }
   if (nested)
     for (const std::string_view name : nested->names())
       if (!has_field<OptionChanges>(name)) warn(name, "is not a queue option and was ignored");
   for (const machine::QueueOption& option : machine::kQueueOptions) {
     const auto given = command.integers.find(std::string(option.name));
-    if (!option.has_effect && given != command.integers.end() &&
-        std::clamp(given->second.value_or(0), option.min, option.max) != 0)
+    const bool is_set = given != command.integers.end() && given->second.value_or(0) != 0;
+    if (is_set && !option.has_effect)
       warn(option.name, fmt::format("is stored for compatibility and has no effect. {}", option.help));
+    if (is_set && !row.retention_enabled &&
+        (option.name == "retentionSeconds" || option.name == "completedRetentionSeconds"))
+      warn(option.name, "has no effect while retention is off; also set retentionEnabled to true");
     if (!option.flag.empty() && option.inactive != nullptr && row.*option.inactive != 0)
       warn(option.name, fmt::format("was set to {} while a node ran an earlier release, and has no effect; "
                                     "set it again once every node is upgraded",
@@ -284,7 +299,8 @@ std::vector<Route> routes() {
   using enum Cost;
   return {
       configure_route()
-          .body_checks(BodyChecks::limits)
+          .flat_body<OptionChanges>()
+          .body_checks(BodyChecks::misspellings)
           .describe("configure", "Create or update a queue",
                     "Changes the given options and labels, and returns the resulting configuration.")
           .example(R"({"queue":"orders","options":{"leaseTime":30,"retryLimit":5}})", {}),

@@ -146,7 +146,7 @@ struct EphemeralPopQuery : EphemeralGroupName {
       field("partition", "Only this partition. Defaults to all partitions, in name order.").allow_empty(),
       field("batch", "The most messages to return.").clamp(1, 10'000),
       field("wait", "Wait for a message."),
-      field("timeout", "The longest wait in ms.").clamp(0, kTimeoutMsMax),
+      field("timeout", "The longest wait.").clamp(0, kTimeoutMsMax).in_milliseconds(),
       field("commit_on_delivery", "Acknowledge messages on delivery, without a lease."),
       field("auto_ack", "An older name of commitOnDelivery.")};
 };
@@ -287,39 +287,33 @@ Task<Reply<EphemeralAcked>> ack(Request& request, Body<EphemeralAcks> in) {
   co_return out;
 }
 
-// A non-negative option. Its cap is above any real limit, and keeps time arithmetic from overflowing.
-struct Amount {
-  static constexpr std::string_view kSchema = R"("type":"integer","minimum":0)",
-                                    kExpected = "an integer, at least 0";
-  Amount(std::int64_t number = 0) : value(number) {}  // NOLINT: implicit by design
-  bool read(const JsonValue& json) {
-    value = std::min(integer_of(json).value_or(-1), std::int64_t{1} << 40);
-    return value >= 0;
-  }
-  void write(JsonWriter& out) const { out.number(value); }
-  std::int64_t value;
-};
+// The default limit is above any real one, and keeps time arithmetic from overflowing.
+constexpr wire::Rule amount(std::string_view member, std::string_view description,
+                            std::int64_t max = std::int64_t{1} << 40) {
+  return field(member, description).not_null().literal().range(0, max);
+}
 
 struct EphemeralWindow {
-  Amount ms, count;
-  static constexpr std::array kFields{field("ms").not_null(), field("count").not_null()};
+  std::int64_t ms = 0, count = 0;
+  static constexpr std::array kFields{amount("ms", {}, ephemeral::kWindowMsMax).in_milliseconds(),
+                                      amount("count", {}, ephemeral::kWindowCountMax)};
 };
 BOOST_DESCRIBE_STRUCT(EphemeralWindow, (), (ms, count))
 
 BOOST_DEFINE_ENUM_CLASS(WhenFull, reject, dropOldest)
 
 struct EphemeralOptions {
-  Amount max_bytes, max_length;
+  std::int64_t max_bytes = 0, max_length = 0;
   WhenFull policy = WhenFull::reject;
-  Amount ttl_seconds, lease_seconds, retry_limit;
+  std::int64_t ttl_seconds = 0, lease_seconds = 0, retry_limit = 0;
   EphemeralWindow window_buffer;
   static constexpr std::array kFields{
-      field("max_bytes", "Of all payloads; 0 selects the node's default.").not_null(),
-      field("max_length", "In messages; 0 selects the node's default.").not_null(),
+      amount("max_bytes", "Of all payloads; 0 selects the node's default.").in_bytes(),
+      amount("max_length", "In messages; 0 selects the node's default."),
       field("policy", "What a push into a full queue does.").not_null(),
-      field("ttl_seconds", "Older messages are dropped; 0 keeps them.").not_null(),
-      field("lease_seconds", "0 selects the node's default.").not_null(),
-      field("retry_limit", "0 selects the node's default.").not_null(),
+      amount("ttl_seconds", "Older messages are dropped; 0 keeps them.").in_seconds(),
+      amount("lease_seconds", "0 selects the node's default.", ephemeral::kLeaseSecondsMax).in_seconds(),
+      amount("retry_limit", "0 selects the node's default.", ephemeral::kRetryLimitMax),
       field("window_buffer", "A waiting pop collects messages for `ms`, or until it has `count`.")
           .not_null()};
 };
@@ -335,9 +329,9 @@ EphemeralOptions options_of(const ephemeral::Declaration& in) {
 ephemeral::Declaration declaration_of(const EphemeralOptions& in) {
   const auto policy =
       in.policy == WhenFull::reject ? ephemeral::Policy::reject : ephemeral::Policy::drop_oldest;
-  return {in.max_bytes.value,        in.max_length.value,         policy,
-          in.ttl_seconds.value,      in.lease_seconds.value,      in.retry_limit.value,
-          in.window_buffer.ms.value, in.window_buffer.count.value};
+  return {in.max_bytes,        in.max_length,         policy,
+          in.ttl_seconds,      in.lease_seconds,      in.retry_limit,
+          in.window_buffer.ms, in.window_buffer.count};
 }
 
 struct EphemeralConfigure : EphemeralQueueName {
@@ -351,7 +345,8 @@ std::optional<RequestError> check_known(const JsonFields& fields, const wire::Sh
   constexpr std::array kPrefixes{"field ", "option ", "option windowBuffer."};
   for (const std::string_view name : fields.names())
     if (std::ranges::count(shape.fields, name, &wire::Field::name) == 0)
-      return invalid(fmt::format("unknown {}{}", kPrefixes.at(depth), name));
+      return invalid(
+          fmt::format("unknown {}{}{}", kPrefixes.at(depth), name, wire::spelling_hint(name, shape)));
   for (const wire::Field& known : shape.fields) {
     const JsonValue* value = fields.find(known.name);
     if (known.shape->kind != wire::Kind::object || value == nullptr || value->kind != JsonKind::object)

@@ -51,7 +51,10 @@ struct FetchEntry : QueueEntry {
   std::uint64_t offset = 0, max_bytes = 1 << 20;
   static constexpr std::array kFields{
       field("offset").required().literal().range(0).range_error("offset must be non-negative"),
-      field("max_bytes", "Of payloads; the first record may exceed it.").literal().clamp(1, 8 << 20)};
+      field("max_bytes", "Of payloads; the first record may exceed it.")
+          .literal()
+          .clamp(1, 8 << 20)
+          .in_bytes()};
 };
 BOOST_DESCRIBE_STRUCT(FetchEntry, (QueueEntry), (partition, offset, max_bytes))
 struct FetchRequest {
@@ -61,9 +64,13 @@ struct FetchRequest {
   bool local_only = false, decode = false;
   std::vector<FetchEntry> entries;
   static constexpr std::array kFields{
-      field("max_wait_ms", "How long to wait for minBytes.").literal().clamp(0, 30'000),
-      field("min_bytes").literal().clamp(0),
-      field("max_bytes", "Of all payloads.").literal().range(1).expected("an integer of at least 1"),
+      field("max_wait_ms", "How long to wait for minBytes.").literal().clamp(0, 30'000).in_milliseconds(),
+      field("min_bytes").literal().range(0).in_bytes(),
+      field("max_bytes", "Of all payloads.")
+          .literal()
+          .range(1)
+          .in_bytes()
+          .expected("an integer of at least 1"),
       field("local_only", "Ignores the queue option `readBeyondRetention`."),
       field("decode", "Adds `decoded` to values with a schema. The response may then have fewer records."),
       kEntries};
@@ -261,6 +268,7 @@ struct OffsetEntry : QueueEntry {
                                           .required()
                                           .literal()
                                           .range(0, INT64_MAX / kMsUs)
+                                          .in_milliseconds()
                                           .expected("epoch milliseconds from 0, or an ISO-8601 instant")};
 
   // Rounds down to a whole millisecond, including before 1970.

@@ -129,7 +129,8 @@ Reply<GroupByQueue> get_group(Request& request) {
 struct LaggingQuery {
   std::int64_t min_lag_seconds = 3600;
   static constexpr std::int64_t kMax = INT64_MAX / kSecondUs;
-  static constexpr std::array kFields{field("min_lag_seconds", "Exclusive.").clamp(-kMax, kMax)};
+  static constexpr std::array kFields{
+      field("min_lag_seconds", "Exclusive, so -1 selects any lag.").range(-1, kMax).in_seconds()};
 };
 BOOST_DESCRIBE_STRUCT(LaggingQuery, (), (min_lag_seconds))
 struct Hours {
@@ -236,7 +237,8 @@ struct SeekRequest {
   std::optional<wire::Deferred<Instant>> timestamp;
   std::optional<LogEnd> position;
   std::optional<std::int64_t> offset;
-  static constexpr std::array kFields{field("offset", "The next message to read; for one partition only.")};
+  static constexpr std::array kFields{
+      field("offset", "The next message to read; for one partition only.").range(0)};
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
 };
 BOOST_DESCRIBE_STRUCT(SeekRequest, (), (to_end, timestamp, position, offset))

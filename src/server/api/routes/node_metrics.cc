@@ -310,7 +310,7 @@ struct WorkerQuery : RangeQuery {
   std::optional<std::string> hostname;
   std::int64_t worker_id = 0;
   static constexpr std::array kFields{field("hostname", "Only this node."),
-                                      field("worker_id", "Only this worker.").allow_empty()};
+                                      field("worker_id", "Only this worker.").range(0).allow_empty()};
 };
 BOOST_DESCRIBE_STRUCT(WorkerQuery, (RangeQuery), (hostname, worker_id))
 

@@ -9,6 +9,7 @@ namespace queen::api {
 // About 3,000 years, so that an expiry time always has a four-digit year.
 inline constexpr wire::Rule kTtlSeconds = field("ttl_seconds", "It expires after this time.")
                                               .range(1, 100'000'000'000)
+                                              .in_seconds()
                                               .not_null()
                                               .expected("an integer within 1..100000000000");
 

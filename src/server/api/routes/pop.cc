@@ -11,7 +11,10 @@ using Mode = machine::Subscription::Mode;
 constexpr std::uint32_t kPartitionsMax = 64;
 constexpr std::uint32_t kBatchDefault = 200;
 constexpr std::size_t kConsumerBytesMax = 128;
-// The broker completes a long poll by its timeout. The handler's own deadline is this much later.
+// How long after its timeout a pop may still wait for the result of an attempt to lease messages. The
+// published clients wait five seconds longer than the timeout that they send.
+constexpr std::int64_t kAttemptGraceMs = 3000;
+// The broker completes a long poll by its deadline. The handler's own deadline is this much later.
 constexpr std::int64_t kParkedGraceMs = 250;
 
 struct PinnedQuery {
@@ -30,8 +33,11 @@ struct PinnedQuery {
       field("conflation", "Deliver only the newest message of each partition."),
       // The batch is limited to what one ack request can acknowledge.
       field("batch", "Maximum messages across all partitions; 200 by default.").clamp(1, kAcksMax),
-      field("timeout", "The deadline in milliseconds, at most 60000; DEFAULT_TIMEOUT by default."),
-      field("lease_seconds", "0 uses each queue's leaseTime.").clamp(0, INT32_MAX),
+      field("timeout",
+            "The longest wait with `wait`, and otherwise the deadline; DEFAULT_TIMEOUT by default.")
+          .clamp(0, 60'000)
+          .in_milliseconds(),
+      field("lease_seconds", "0 uses each queue's leaseTime.").range(0, INT32_MAX).in_seconds(),
       field("commit_on_delivery", "Acknowledge messages on delivery, without a lease."),
       field("auto_ack", "The same as commitOnDelivery."),
       field("frames", "Return messages in the binary format, if each is a JSON value alone."),
@@ -446,6 +452,13 @@ Task<Reply<PopResponse>> reject(http::Response response) {
   co_return response;
 }
 
+// The timeout of a long poll limits its wait for messages, not the time that a busy broker takes to look for
+// them. A timeout of 0 cannot mean the latter either.
+std::int64_t attempt_grace_us(std::int64_t timeout_ms, bool wait) {
+  if (!wait && timeout_ms > 0) return 0;
+  return (Context::clamp_ms(timeout_ms + kAttemptGraceMs) - Context::clamp_ms(timeout_ms)) * kMsUs;
+}
+
 Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::PopCommand command) {
   const std::string_view consumer =
       in.consumer.empty() ? request.http.headers.get("queen-consumer") : in.consumer;
@@ -465,8 +478,9 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
                            }};
   client.consumer = {std::string(consumer), request.http.peer_address};
   if (request.http.principal) client.consumer.subject = request.http.principal->subject;
+  client.grace_us = attempt_grace_us(in.timeout.value_or(request.settings().default_timeout_ms), wait);
   request::Deadlines::Timer timer =
-      request.expire_at(request.deadline_us() + (wait ? kParkedGraceMs * kMsUs : 0));
+      request.expire_at(request.deadline_us() + client.grace_us + (wait ? kParkedGraceMs * kMsUs : 0));
   machine::Command complete{request.tenant, request.new_id(), std::move(command)};
   auto popped =
       request.broker().writes().pop(std::move(complete), wait, request.deadline_us(), std::move(client));
@@ -524,6 +538,7 @@ Route pop_route(std::string_view pattern, Permission permission) {
 std::vector<Route> routes() {
   return {
       pop_route<pop_queue>("/api/v1/pop/queue/:queue", kConsume)
+          .unsupported({"query", "partition", "a partition as a parameter; add /partition/NAME to the path"})
           .describe("popQueue", "Lease messages of a queue",
                     "Leases ready partitions and returns their next messages in order. No other consumer of "
                     "the group gets these partitions until the messages are acknowledged or the lease ends.")

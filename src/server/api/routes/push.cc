@@ -16,7 +16,7 @@ BOOST_DESCRIBE_STRUCT(PushRequest, (), (items))
 
 class PushParser {
  public:
-  explicit PushParser(std::string_view body) : scanner_(body), body_bytes_(body.size()) {}
+  explicit PushParser(std::string_view body) : body_(body), scanner_(body) {}
 
   RequestResult<PushBody> run() {
     bool items_seen = false;
@@ -33,8 +33,10 @@ class PushParser {
       read_items();
       if (error_) return *std::move(error_);
     }
-    if (!scanner_.done())
-      return bad_body("the body is not a valid JSON push request, or is nested deeper than 1024 levels");
+    if (!scanner_.done()) {
+      const auto json = request::body_value(body_);
+      return json ? bad_body("the body must be an object whose items are an array of objects") : json.error();
+    }
     if (!items_seen) return bad_body("items is missing");
     if (out_.ignored.error()) return *out_.ignored.error();
     return std::move(out_);
@@ -65,7 +67,7 @@ class PushParser {
     if (item.partition.empty()) item.partition = request::kDefaultPartition;
     if (out_.items.size() == kListElementsMax) return reject(too_many_elements("body.items"));
     // The first item is stored in place. The guess for the others is 128 bytes each.
-    if (out_.items.size() == 1) out_.items.reserve(std::min<std::size_t>(body_bytes_ / 128 + 2, 1024));
+    if (out_.items.size() == 1) out_.items.reserve(std::min<std::size_t>(body_.size() / 128 + 2, 1024));
     out_.items.push_back(item);
   }
 
@@ -115,8 +117,8 @@ class PushParser {
     if (!error_) error_ = std::move(error);
   }
 
+  std::string_view body_;
   JsonScanner scanner_;
-  std::size_t body_bytes_;
   JsonValue scratch_;
   std::string unescaped_name_;
   std::optional<wire::ContentInput> content_;  // of the current item; empty for a plain one
@@ -267,7 +269,7 @@ std::vector<Route> routes() {
 
 RequestResult<PushBody> parse_push(std::string_view body) {
   if (body.size() > kPushBodyBytesMax) return bad_body("the body is larger than 1 GiB");
-  if (!is_utf8(body)) return bad_body("the body is not UTF-8");
+  if (auto error = request::check_is_text(body)) return *std::move(error);
   return push_routes::PushParser(body).run();
 }
 

@@ -13,9 +13,14 @@ struct RateLimitForm {
   wire::Omitted<double> seconds{};
   wire::Omitted<std::int64_t> burst{};
   static constexpr std::array kFields{
-      wire::field("messages", "Per period; 0 to 1,000,000. 0 is no limit.").required(),
-      wire::field("seconds", "The period; 0.001 to 604,800. Required unless `messages` is 0."),
-      wire::field("burst", "How many may be delivered at once; 1 to 1,000,000. By default 1.")};
+      wire::field("messages", "Per period. 0 is no limit.")
+          .required()
+          .range(0, store::RateLimit::kMessagesMax),
+      wire::field("seconds", "The period; at least 0.001. Required unless `messages` is 0.")
+          .range(0, store::RateLimit::kPeriodMsMax / store::QueueRow::kPermille)
+          .in_seconds(),
+      wire::field("burst", "How many may be delivered at once. By default 1.")
+          .range(1, store::RateLimit::kBurstMax)};
 
   static RateLimitForm of(const store::RateLimit& limit) {
     if (!limit.on()) return {};
@@ -58,13 +63,11 @@ using Unit = machine::QueueOption::Unit;
 template <std::size_t index>
 inline constexpr auto kDescription = [] {
   const machine::QueueOption& option = kQueueOptions[index];
-  const std::string_view end = option.unit == Unit::seconds        ? ". In seconds."
-                               : option.unit == Unit::milliseconds ? ". In milliseconds."
-                                                                   : ".";
   std::array<char, 160> text{};
   const std::string_view start = option.has_effect ? "" : "Stored for compatibility, without effect. ";
   auto to = text.begin();
-  for (const std::string_view part : {start, option.help, end}) to = std::ranges::copy(part, to).out;
+  for (const std::string_view part : {start, option.help, std::string_view(".")})
+    to = std::ranges::copy(part, to).out;
   return text;
 }();
 
@@ -72,10 +75,13 @@ template <std::size_t index>
 inline constexpr wire::Rule kRule = [] {
   const machine::QueueOption& option = kQueueOptions[index];
   const wire::Rule rule = wire::field({}, kDescription<index>.data()).literal().in_category(option.category);
-  if (!(option.is<std::int32_t>() || option.is<std::int64_t>()) || option.unit == Unit::thousandths)
-    return rule;
-  if (!option.clamps && option.min != INT32_MIN) return rule.range(option.min, option.max);
-  return rule.range(INT32_MIN, INT32_MAX).expected("an integer within 32 bits");
+  if (!option.is<std::int32_t>() && !option.is<std::int64_t>()) return rule;
+
+  const std::int64_t scale = option.unit == Unit::thousandths ? store::QueueRow::kPermille : 1;
+  const wire::Rule ranged = rule.range(option.min / scale, option.max / scale);
+  if (option.unit == Unit::seconds) return ranged.in_seconds();
+  if (option.unit == Unit::milliseconds) return ranged.in_milliseconds();
+  return option.unit == Unit::bytes ? ranged.in_bytes() : ranged;
 }();
 
 inline constexpr wire::Shape kThousandths{

@@ -149,7 +149,8 @@ struct StreamsStateRequest : OfPartition {
   static constexpr std::array kFields{
       field("keys", "Empty selects all.").element_error("keys must hold strings"),
       field("ripe_at_or_before",
-            "Only rows whose value.windowEnd is an integer at or before this time, in ms since the epoch.")};
+            "Only rows whose value.windowEnd is an integer at or before this time since the epoch.")
+          .in_milliseconds()};
 };
 BOOST_DESCRIBE_STRUCT(StreamsStateRequest, (OfPartition), (keys, key_prefix, ripe_at_or_before))
 
@@ -225,7 +226,9 @@ struct StreamsPartitionsRequest : OfQuery {
   PartitionId after;
   static constexpr std::array kFields{
       field("limit").range(1, kPartitionsMax),
-      field("untouched_for_ms", "Leaves out partitions with newer state.").range(0, INT64_MAX / kMsUs),
+      field("untouched_for_ms", "Leaves out partitions with newer state.")
+          .range(0, INT64_MAX / kMsUs)
+          .in_milliseconds(),
       field("after", "The `next` of the previous page.").error(PartitionId::kError)};
 };
 BOOST_DESCRIBE_STRUCT(StreamsPartitionsRequest, (OfQuery), (limit, untouched_for_ms, after))
@@ -274,7 +277,7 @@ struct StreamsClaimRequest : OfQuery {
   std::vector<PartitionId> partition_ids;
   static constexpr std::string_view kCountError = "partition_ids must hold 1 to 1000 ids";
   static constexpr std::array kFields{field("consumer_group", "By default `streams.<name of the query>`."),
-                                      field("lease_seconds").range(1, 600),
+                                      field("lease_seconds").range(1, 600).in_seconds(),
                                       field("partition_ids")
                                           .required(kCountError)
                                           .range(1, kPartitionsMax)
@@ -363,7 +366,7 @@ struct StreamsAck {
   std::int64_t count = 0;
   static constexpr std::array kFields{
       field("transaction_id", "Has no effect."), field("status", "completed (the default), failed or retry."),
-      field("count", "If the lease is kept: the messages to ack from the start of the batch.")};
+      field("count", "If the lease is kept: the messages to ack from the start of the batch.").range(0)};
 };
 BOOST_DESCRIBE_STRUCT(StreamsAck, (), (transaction_id, lease_id, status, count))
 

@@ -307,12 +307,11 @@ Task<Reply<PendingTimer, NoTimer>> peek(Request& request) {
 
 struct TimerQuery {
   std::string after, prefix, mode;
-  std::size_t limit = 100;  // last, because the others are still used if it is invalid
-  static constexpr std::array kFields{
-      field("after", "The page starts after this key."),
-      field("prefix", "Of the keys to count: 1 to 128 bytes."),
-      field("mode", "`count` returns only the number of timers."),
-      field("limit", "Timers in a page. An invalid value is ignored.").clamp(1, 1000)};
+  std::size_t limit = 100;
+  static constexpr std::array kFields{field("after", "The page starts after this key."),
+                                      field("prefix", "Of the keys to count: 1 to 128 bytes."),
+                                      field("mode", "`count` returns only the number of timers."),
+                                      field("limit", "Timers in a page.").clamp(1, 1000).allow_empty()};
 };
 BOOST_DESCRIBE_STRUCT(TimerQuery, (), (after, prefix, mode, limit))
 
@@ -346,11 +345,11 @@ Rejection check_count_query(const Request& request, const TimerQuery& query) {
 Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   if (const auto rejection = check_path(request)) co_return reject(*rejection);
   TimerQuery query;
-  IgnoredInput ignored;
-  if (const auto read = read_query(request, query); !read) ignored.add("query", read.error().field);
+  if (const auto read = read_query(request, query); !read) co_return reject(invalid(read.error().error));
   const bool counts = request.http.query_value("mode").has_value();
   if (const auto rejection = counts ? check_count_query(request, query) : std::nullopt)
     co_return reject(*rejection);
+  IgnoredInput ignored;
   if (!counts && !query.prefix.empty()) ignored.add("query", "prefix");
   request.report(ignored);
 

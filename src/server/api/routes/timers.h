@@ -35,6 +35,7 @@ struct TimerMessage : TimerName, wire::MetadataInput {
   Base64 payload;
   static constexpr std::array kFields{
       field("delay_ms", "From the commit; 0 or less is due at once.")
+          .in_milliseconds()
           .required("delayMs is missing", "timers_delay_required"),
       field("txn", "The transactionId of the message; at most 65,535 bytes.").required().non_empty(),
       field("partition").non_empty(),

@@ -61,7 +61,7 @@ template <std::size_t LimitDefault>
 struct PageQuery {
   std::size_t limit = LimitDefault, offset = 0;
   static constexpr std::array kFields{field("limit", "The size of the page.").clamp(1, 1000),
-                                      field("offset", "Rows to skip.").clamp(0, INT64_MAX / 2)};
+                                      field("offset", "Rows to skip.").range(0, INT64_MAX / 2)};
   BOOST_DESCRIBE_CLASS(PageQuery, (), (limit, offset), (), ())
 
   // The page gets only visible rows, and no more bytes than the response budget allows.

@@ -49,8 +49,9 @@ DocumentFault read_object_strictly(const JsonValue& json, const wire::Shape& sha
   for (const std::string_view name : fields->names()) {
     const auto known = std::ranges::find(shape.fields, name, &wire::Field::name);
     if (known == shape.fields.end())
-      return invalid_document("{} is not a known field; see docs/reference/connectors.md",
-                              request::quoted_excerpt(prefix + std::string(name)));
+      return invalid_document("{} is not a known field{}; see docs/reference/connectors.md",
+                              request::quoted_excerpt(prefix + std::string(name)),
+                              wire::spelling_hint(name, shape));
   }
 
   for (const wire::Field& field : shape.fields) {

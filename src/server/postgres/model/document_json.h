@@ -49,7 +49,7 @@ struct ConnectorConnection {
       wire::field("password_set", "Whether a password is stored. Ignored in a request."),
       wire::field("ssl_mode", "By default prefer."),
       wire::field("ssl_root_cert", "The authorities for verify-full, as PEM.").range(0, 65'536),
-      wire::field("connect_timeout_ms").range(100, 60'000)};
+      wire::field("connect_timeout_ms").range(100, 60'000).in_milliseconds()};
   wire::Omitted<std::string> url{}, host{};
   wire::Omitted<std::int32_t> port{};
   wire::Omitted<std::string> database{}, user{}, password{};
@@ -94,9 +94,13 @@ struct ConnectorSource {
       wire::field("snapshot", "Whether the rows that exist at the start are copied."),
       wire::field("snapshot_chunk_rows").range(1, 100'000),
       wire::field("max_bundle_messages", "The most messages in one commit.").range(1, 10'000),
-      wire::field("max_bundle_bytes").range(1024, 64 << 20),
-      wire::field("linger_ms", "The least time between two commits that are not full.").range(0, 10'000),
-      wire::field("heartbeat_seconds", "How often an idle source advances its slot.").range(1, 3600),
+      wire::field("max_bundle_bytes").range(1024, 64 << 20).in_bytes(),
+      wire::field("linger_ms", "The least time between two commits that are not full.")
+          .range(0, 10'000)
+          .in_milliseconds(),
+      wire::field("heartbeat_seconds", "How often an idle source advances its slot.")
+          .range(1, 3600)
+          .in_seconds(),
       wire::field("on_truncate", "emit needs every table to have a single partition.")};
   std::vector<ConnectorTable> tables;
   wire::Omitted<std::string> slot{}, publication{};
@@ -136,7 +140,7 @@ struct ConnectorSink {
           .expected("a list of at most 100 strings"),
       wire::field("batch", "The most messages in one transaction.").range(1, 10'000),
       wire::field("workers", "Each has a connection.").range(1, 16),
-      wire::field("lease_seconds").range(1, 3600),
+      wire::field("lease_seconds").range(1, 3600).in_seconds(),
       wire::field("max_attempts", "For a message that the database rejects.").range(1, 100),
       wire::field("progress_table", "By default queen.sink_progress."),
       wire::field("metadata", "The columns that get the properties of a message. Not in the mode sql.")};

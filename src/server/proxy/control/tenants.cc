@@ -256,7 +256,7 @@ std::span<const Route> tenant_routes() {
   static constexpr Route kRoutes[] = {
       {put, "/api/cp/tenants/:slug/status", control_plane, with_body<set_tenant_status>},
       {post, "/api/cp/tenants/:slug/purge", control_plane, purge_tenant, {.caught_up = true}},
-      {del, "/api/cp/tenants/:slug", control_plane, delete_tenant, {.caught_up = true}},
+      {del, "/api/cp/tenants/:slug", control_plane, delete_tenant, {.caught_up = true, .parameter = "force"}},
   };
   return kRoutes;
 }

@@ -151,7 +151,7 @@ std::span<const Route> workspace_routes() {
   using enum http::Method;
   using enum Audience;
   static constexpr Route kRoutes[] = {
-      {get, "/api/cp/clusters", control_plane, list_workspaces, {.caught_up = true}},
+      {get, "/api/cp/clusters", control_plane, list_workspaces, {.caught_up = true, .parameter = "plan"}},
       {get, "/api/cp/clusters/:slug", control_plane, get_workspace, {.caught_up = true}},
       {get, "/api/cp/clusters/:slug/queues", control_plane, list_queues, {.caught_up = true}},
       {get, "/api/cp/clusters/:slug/keys", control_plane, list_keys, {.caught_up = true}},

@@ -15,7 +15,9 @@ struct NewClientToken {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{
       wire::field("sub", "The client. It replaces `{sub}` in grants and becomes `producerSub`.").required(),
-      wire::field("ttl_seconds", "How long the token is valid.").range(1, std::int64_t{30} * 86'400),
+      wire::field("ttl_seconds", "How long the token is valid.")
+          .range(1, std::int64_t{30} * 86'400)
+          .in_seconds(),
       wire::field("allow", "The token may do only what both these grants and the key's allow.").not_null()};
 };
 BOOST_DESCRIBE_STRUCT(NewClientToken, (), (sub, ttl_seconds, allow))

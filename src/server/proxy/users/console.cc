@@ -324,7 +324,7 @@ std::span<const Route> console_routes() {
        "/api/console/usage",
        member,
        get_console_usage,
-       {.needs_service = true, .on_workspace = auth::Action::read}},
+       {.needs_service = true, .on_workspace = auth::Action::read, .parameter = "hours"}},
       {get, "/api/console/keys", admin, list_console_keys, {.caught_up = true}},
       {post, "/api/console/keys", admin, with_body<create_console_key>, {.needs_service = true}},
       {del, "/api/console/keys/:id", admin, revoke_console_key},
