@@ -35,6 +35,7 @@ if(QUEEN_CONNECTORS)
 endif()
 
 find_package(PkgConfig REQUIRED)
+pkg_check_modules(icu REQUIRED IMPORTED_TARGET icu-uc)
 pkg_check_modules(libarchive REQUIRED IMPORTED_TARGET libarchive)
 pkg_check_modules(lz4 REQUIRED IMPORTED_TARGET liblz4)
 pkg_check_modules(mpdecimal REQUIRED IMPORTED_TARGET libmpdec)

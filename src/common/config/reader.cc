@@ -10,8 +10,10 @@
 #include <tuple>
 
 #include "base/core_scrub.h"
+#include "base/spelling.h"
 #include "base/strings.h"
 #include "base/text.h"
+#include "config/user_text.h"
 
 namespace queen::config {
 namespace {
@@ -26,6 +28,11 @@ bool is_blank(std::string_view text) {
 // Other variables of the environment may belong to other programs.
 bool has_our_prefix(std::string_view name) {
   return name.starts_with("QUEEN_") || name.starts_with("JWT_");
+}
+
+// Whether no other program would use a name like this one, as it might `port` or LOGLEVEL.
+bool is_distinctive(std::string_view name) {
+  return has_our_prefix(name) || std::ranges::count(name, '_') >= 2;
 }
 
 // Also recognizes PEM text in base64.
@@ -200,13 +207,10 @@ std::string_view Reader::secret(const char* name, const char* help, Setting::Typ
 // Errors do not repeat the path, because it may be a secret that was put in the wrong variable.
 std::string_view Reader::read_secret_file(const std::string& variable, std::string_view path) {
   std::string& text = secret_files_[variable];
-  const Status read = read_small_file(trim(path), kSecretFileBytesMax, text);
-  if (!read || is_blank(text)) {
-    keep_error(fmt::format("the file that {} names {}", variable, read ? "is empty" : read.error().what));
-    return "";
-  }
-  if (text.ends_with('\n')) text.resize(text.size() - (text.ends_with("\r\n") ? 2 : 1));
-  return text;
+  const Status read = read_text_file(trim(path), kSecretFileBytesMax, text);
+  const auto secret = read ? secret_in(text) : Result<std::string_view>(read.error());
+  if (!secret) keep_error(fmt::format("the file that {} names {}", variable, secret.error().what));
+  return secret.value_or("");
 }
 
 std::string Reader::other(const char* name) {
@@ -257,16 +261,47 @@ Setting& Reader::operator[](std::string_view name) {
   return *found;
 }
 
-void Reader::warn_if_unknown(const std::string& name) {
-  if (std::ranges::count(known_names_, name) > 0 || std::ranges::count(retired_names_, name) > 0) return;
+bool Reader::is_known(std::string_view name) const {
+  return std::ranges::count(known_names_, name) > 0 || std::ranges::count(retired_names_, name) > 0;
+}
 
+std::string Reader::nearest_name(const std::string& name) const {
   // A variable of the tests is never suggested for a setting.
   const auto distance = [&name](const std::string& known) {
-    return std::tuple(is_for_tests(known) != is_for_tests(name),
-                      edit_distance(lower_ascii(name), lower_ascii(known)), !known.starts_with(name));
+    return std::tuple(is_for_tests(known) != is_for_tests(name), !is_same_name(name, known),
+                      !is_similar_name(name, known), edit_distance(lower_ascii(name), lower_ascii(known)),
+                      !known.starts_with(name));
   };
-  warnings_.push_back(
-      {name, "", "no such setting; the nearest name is " + std::ranges::min(known_names_, {}, distance)});
+  return std::ranges::min(known_names_, {}, distance);
+}
+
+// The file is ours alone, so every unknown key is an error. The environment is shared with other programs and
+// other releases, so there a name is an error only if it must have been meant for one of our settings.
+Status Reader::check_names() {
+  for (const auto& [name, value] : sources_.file)
+    if (!is_known(name))
+      return Error{Errc::invalid,
+                   fmt::format("{} in the configuration file is not a setting; the nearest name is {}", name,
+                               nearest_name(name))};
+
+  std::vector<std::string> ours;
+  for (const Setting& setting : settings_) {
+    if (!is_distinctive(setting.name) || is_for_tests(setting.name)) continue;
+    ours.emplace_back(setting.name);
+    if (setting.is_secret()) ours.push_back(ours.back() + "_FILE");
+  }
+
+  constexpr std::string_view kPrefix = "QUEEN_";
+  for (const auto& [name, value] : sources_.environment) {
+    if (is_known(name)) continue;
+    auto intended = intended_name(name, ours);
+    if (!intended && name.starts_with(kPrefix)) intended = intended_name(name.substr(kPrefix.size()), ours);
+    if (intended)
+      return Error{Errc::invalid, fmt::format("{} is not a setting; write {}, or unset it", name, *intended)};
+    if (has_our_prefix(name))
+      warnings_.push_back({name, "", "no such setting; the nearest name is " + nearest_name(name)});
+  }
+  return {};
 }
 
 Status Reader::finish() {
@@ -282,9 +317,9 @@ Status Reader::finish() {
     if (declared && has_our_prefix(name) && find(name + "_FILE").origin != Origin::unset)
       return Error{Errc::invalid, fmt::format("{0}_FILE is not a setting; set {0} instead", name)};
   }
-  for (const auto& [name, value] : sources_.environment)
-    if (has_our_prefix(name)) warn_if_unknown(name);
-  for (const auto& [name, value] : sources_.file) warn_if_unknown(name);
+  // A misspelled name comes first, because it may be why another setting is missing.
+  if (Status names = check_names(); !names) return names;
+
   for (const std::string_view secret : std::set(to_scrub_.begin(), to_scrub_.end()))
     register_secret(trim(secret));
   return status_;

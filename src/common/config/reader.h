@@ -117,8 +117,8 @@ class Reader {
   Setting& text(std::string& member, const char* name, const char* help);
   // For text that the caller parses from Setting::value.
   Setting& text(const char* name, const char* help, std::string default_text = "");
-  // Returns the untrimmed value, or the contents of the file that `<name>_FILE` names without a final
-  // newline. Type::key is for a secret that its user keeps out of core dumps.
+  // Returns the untrimmed value, or the secret_in() the file that `<name>_FILE` names.
+  // Type::key is for a secret that its user keeps out of core dumps.
   std::string_view secret(const char* name, const char* help, Setting::Type type = Setting::Type::secret);
   // Returns the value of a variable that is not a setting, such as HOSTNAME. It is not reported as unknown.
   std::string other(const char* name);
@@ -147,7 +147,8 @@ class Reader {
   // Returns the first error, which is Errc::invalid and names the setting.
   const Status& status() const { return status_; }
   // Call it once every setting of the process is declared. Also rejects plain settings that are given like
-  // secrets, warns about unknown names, and registers the secrets for removal from core dumps.
+  // secrets, unknown keys of the file and misspelled variables, warns about other unknown variables, and
+  // registers the secrets for removal from core dumps.
   Status finish();
 
   // Returns a setting that has been declared.
@@ -167,7 +168,9 @@ class Reader {
   int read_choice(int value, const char* name, const Choices<int>& choices, const char* help);
   std::string_view read_secret_file(const std::string& variable, std::string_view path);
   void keep_error(std::string message);
-  void warn_if_unknown(const std::string& name);
+  bool is_known(std::string_view name) const;
+  std::string nearest_name(const std::string& name) const;
+  Status check_names();
 
   Sources sources_;
   Variables secret_files_;                  // contents by variable

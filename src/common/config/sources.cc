@@ -6,13 +6,12 @@
 #include <yaml-cpp/yaml.h>
 
 #include <algorithm>
-#include <cerrno>
-#include <fstream>
 #include <optional>
 #include <sstream>
-#include <system_error>
+#include <vector>
 
 #include "base/strings.h"
+#include "config/user_text.h"
 
 namespace queen::config {
 namespace {
@@ -54,6 +53,16 @@ bool has_second_document(const std::string& text) {
   return static_cast<bool>(parser);
 }
 
+// A service NAME has NAME_SERVICE_HOST, NAME_SERVICE_PORT..., NAME_PORT_80_TCP... and NAME_PORT, which
+// repeats one of the latter.
+bool is_service_link(const Variables& environment, const std::string& name, std::string_view value) {
+  constexpr std::string_view kPort = "_PORT_";
+  if (name.ends_with("_SERVICE_HOST") || name.find("_SERVICE_PORT") != name.npos) return true;
+  if (const std::size_t at = name.find(kPort); at != name.npos) return is_digit(name[at + kPort.size()]);
+  return value.starts_with("tcp://") &&
+         environment.contains(fmt::format("{}_{}_TCP", name, value.substr(value.rfind(':') + 1)));
+}
+
 }  // namespace
 
 Variables process_environment() {
@@ -63,6 +72,11 @@ Variables process_environment() {
     if (const std::size_t equals = item.find('='); equals != item.npos)
       out.try_emplace(std::string(item.substr(0, equals)), item.substr(equals + 1));
   }
+
+  std::vector<std::string> links;
+  for (const auto& [name, value] : out)
+    if (is_service_link(out, name, value)) links.push_back(name);
+  for (const std::string& name : links) out.erase(name);
   return out;
 }
 
@@ -71,7 +85,7 @@ Result<Variables> read_config_file(const std::string& path) {
     return Error{Errc::invalid, fmt::format("{}, line {}: {}", path, mark.line + 1, what)};
   };
   std::string text;
-  if (const Status read = read_small_file(path, kConfigFileBytesMax, text); !read)
+  if (const Status read = read_text_file(path, kConfigFileBytesMax, text); !read)
     return Error{Errc::invalid, fmt::format("the configuration file {} {}", path, read.error().what)};
   YAML::Node document;
   try {
@@ -86,7 +100,7 @@ Result<Variables> read_config_file(const std::string& path) {
   for (const auto& entry : document) {
     const std::string name = entry.first.Scalar();
     // A malformed name may contain its value, so it is not repeated.
-    if (name.empty() || !is_alphanumeric_or(name, "_"))
+    if (name.empty() || !is_alphanumeric_or(name, "_-."))
       return invalid(entry.first.Mark(), "write each setting as NAME: value");
     const auto value = text_of(entry.second);
     if (!value)
@@ -94,17 +108,6 @@ Result<Variables> read_config_file(const std::string& path) {
     if (!out.emplace(name, *value).second) return invalid(entry.first.Mark(), name + " is set twice");
   }
   return out;
-}
-
-Status read_small_file(const std::string& path, std::size_t bytes_max, std::string& text) {
-  text.resize(bytes_max + 1);
-  std::ifstream file(path, std::ios::binary);
-  file.read(text.data(), static_cast<std::streamsize>(text.size()));
-  if (!file.is_open() || file.bad())
-    return Error{Errc::invalid, "cannot be read: " + std::generic_category().message(errno)};
-  text.resize(static_cast<std::size_t>(file.gcount()));
-  if (text.size() > bytes_max) return Error{Errc::invalid, fmt::format("exceeds {} bytes", bytes_max)};
-  return {};
 }
 
 }  // namespace queen::config

@@ -18,15 +18,12 @@ struct Sources {
   Variables flags{}, environment{}, file{};
 };
 
-// Copies the environment, which no other thread may be changing.
+// Copies the environment, which no other thread may be changing. Omits the variables that Kubernetes and
+// Docker add for each service, such as QUEEN_KAFKA_PORT=tcp://10.0.0.7:9092 for one named queen-kafka.
 Variables process_environment();
 
 // Reads a YAML mapping of at most 1 MiB from names to scalars, or to lists of scalars, which are joined with
 // commas. Errors: invalid, with the path and the line but never a value.
 Result<Variables> read_config_file(const std::string& path);
-
-// Reads a file into `text`, which is allocated once so that no copy of a secret stays in freed memory.
-// Errors: invalid, as the end of a sentence about the file.
-Status read_small_file(const std::string& path, std::size_t bytes_max, std::string& text);
 
 }  // namespace queen::config

@@ -85,16 +85,15 @@ TEST(Reader, ReturnsWhatAFeatureThatIsOffIgnores) {
   EXPECT_EQ(ignored.size(), 1U);
 }
 
-TEST(Reader, SuggestsTheNearestNameForAnUnknownOne) {
-  Example read({.environment = {{"QUEEN_NAMES", "a"}, {"HOME", "b"}}, .file = {{"queen_on", "true"}}});
+TEST(Reader, SuggestsTheNearestNameForAnUnknownVariable) {
+  Example read({.environment = {{"QUEEN_NICKNAME", "a"}, {"HOME", "b"}}});
   ASSERT_TRUE(read.in.finish());
-  ASSERT_EQ(read.in.warnings().size(), 2U);
+  ASSERT_EQ(read.in.warnings().size(), 1U);
   EXPECT_EQ(read.in.warnings()[0].text, "no such setting; the nearest name is QUEEN_NAME");
-  EXPECT_EQ(read.in.warnings()[1].text, "no such setting; the nearest name is QUEEN_ON");
 }
 
 TEST(Reader, ExplainsARetiredNameAndNeverSuggestsIt) {
-  Example read({.environment = {{"QUEEN_WAIT_S", "1"}}, .file = {{"QUEEN_WAIT_US", "2"}}});
+  Example read({.environment = {{"QUEEN_WAIT_USEC", "1"}}, .file = {{"QUEEN_WAIT_US", "2"}}});
   read.in.retired("QUEEN_WAIT_US", "the wait is fixed");
   read.in.retired("QUEEN_NOT_GIVEN", "nothing applies");
 

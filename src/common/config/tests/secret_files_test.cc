@@ -25,10 +25,19 @@ class SecretFiles : public testing::Test {
   Variables file_, environment_{{"JWT_SECRET_FILE", path_}};
 };
 
-TEST_F(SecretFiles, LoseOnlyTheFinalNewline) {
+TEST_F(SecretFiles, LoseTheBlankLinesAroundTheSecret) {
   EXPECT_EQ(resolve("abc"), "abc");
   EXPECT_EQ(resolve("abc\r\n"), "abc");
-  EXPECT_EQ(resolve(" a\nb \n\n"), " a\nb \n");
+  EXPECT_EQ(resolve("\n \na c\n\t\n\n"), "a c");
+  EXPECT_EQ(resolve(" a\r\nb \n\n"), " a\nb ");
+}
+
+TEST_F(SecretFiles, MustNotBeginOrEndWithWhatAnEditorHides) {
+  const std::string file = "the file that JWT_SECRET_FILE names ";
+  EXPECT_EQ(resolve("abc \n"), file + "ends with a space or an invisible character (U+0020); remove it");
+  EXPECT_EQ(resolve("abc\u200b"), file + "ends with a space or an invisible character (U+200B); remove it");
+  EXPECT_EQ(resolve("\u00a0abc"), file + "begins with a space or an invisible character (U+00A0); remove it");
+  EXPECT_EQ(resolve("éaé"), "éaé");
 }
 
 TEST_F(SecretFiles, ExcludeTheVariableUnlessItIsBlank) {
