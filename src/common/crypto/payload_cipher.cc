@@ -96,6 +96,14 @@ const PayloadCipher::Key* PayloadCipher::find(std::string_view key_id) const {
   return at == ids_.end() ? nullptr : &keys_[at - ids_.begin()];
 }
 
+std::array<unsigned char, 32> PayloadCipher::digest(BytesView plaintext) const {
+  KeyBytes key, out;
+  derive(keys_[0].configured, "queen digest key", key);
+  derive(key, plaintext, out);
+  sodium_memzero(key.data(), key.size());
+  return out;
+}
+
 Bytes PayloadCipher::encrypt(const Binding& binding, BytesView plaintext) const {
   Nonce nonce;
   randombytes_buf(nonce.data(), nonce.size());

@@ -51,6 +51,8 @@ class PayloadCipher {
   Bytes encrypt_with_nonce(const Binding& binding, BytesView plaintext, const Nonce& nonce) const;
   // Returns nullopt if `stored` is not an envelope, its key is not held, or it fails authentication.
   std::optional<Bytes> decrypt(const Binding& binding, BytesView stored) const;
+  // Returns a hash of `plaintext` under the current key. Without the key, it cannot confirm a guess.
+  std::array<unsigned char, 32> digest(BytesView plaintext) const;
 
  private:
   struct Key;

@@ -25,6 +25,9 @@ struct ConfigureCommand {
   // default inherits the queue's. Needs kPacedDeliveryVersion. Codes: not_found (the queue), conflict (a
   // Kafka consumer group, or too many groups with their own limits).
   std::string group = {};
+  // Turns encryption off, which no value of `encryptionEnabled` does (model/encryption.h). Needs
+  // upgrade_complete().
+  bool ends_encryption = false;
 
   // Adds a queue option that was given as a Kafka topic config. `text` is the result of parse_topic_config(),
   // or nullopt to restore the default.
@@ -33,7 +36,8 @@ struct ConfigureCommand {
   std::uint64_t estimated_bytes() const { return 2 * kCommandBytes; }
   bool grows() const { return false; }
 };
-BOOST_DESCRIBE_STRUCT(ConfigureCommand, (), (queue, replace, integers, texts, queue_uuid, group))
+BOOST_DESCRIBE_STRUCT(ConfigureCommand, (),
+                      (queue, replace, integers, texts, queue_uuid, group, ends_encryption))
 
 struct ConfigureOutcome {
   static constexpr std::size_t kOutcomeId = 4;

@@ -55,10 +55,13 @@ struct ProduceBatch {
   // give two keys the same name. If the cluster has since switched to distinct names, the batch must be sent
   // again.
   bool shares_key_names = false;
+  // Identifies the batch's bytes, so that its retry is recognised from another sender (model/producer_id.h).
+  // Set only with ProduceCommand::sender, outside of transactions, and once the upgrade is complete.
+  std::optional<std::uint64_t> digest = {};
 };
 BOOST_DESCRIBE_STRUCT(ProduceBatch, (),
                       (topic, topic_id, keyed, partition, producer, sequence, transactional, push,
-                       append_time_ms, shares_key_names))
+                       append_time_ms, shares_key_names, digest))
 
 // Stores the record batches of a Kafka Produce request. Batches succeed or fail independently, but the
 // planner may also reject the whole command, for example at a memory limit.

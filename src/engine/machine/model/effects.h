@@ -300,7 +300,7 @@ struct TopicSet {
 
 // Sets the sequence numbers of a Kafka producer in one partition, or deletes them if `row` is empty.
 struct SequenceSet {
-  static constexpr EffectKind kKind{51, {12, 14, kSenderSequencesVersion}};
+  static constexpr EffectKind kKind{51, {12, 14, kSenderSequencesVersion, 20}};
   store::SequenceKey key;
   std::optional<store::SequenceRow> row;
 };

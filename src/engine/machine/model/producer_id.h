@@ -5,6 +5,14 @@
 // and DescribeProducers lists them. So the key of a sequence row includes the sender, which identifies the
 // client's credentials. A client that uses another's id then changes only its own row.
 //
+// A producer becomes another sender when it logs in with a rotated key, and nothing tells it from a client
+// that uses its id. So the rows of other senders only ever make a batch succeed, in two cases:
+//
+//   A sender has stored the same bytes   The batch is a retry. Equal sequence numbers would not prove that,
+//                                        so the rows keep a digest of each batch.
+//   A sender expects this batch next     It is stored, unless its own sender already has a row for the epoch.
+//                                        Otherwise a forged row would let it overtake a batch that failed.
+//
 // A row has no sender if there is no authentication, if it belongs to a transaction, whose producer id is
 // verified, or if it is older than kSenderSequencesVersion. A sender that has no row yet continues from a
 // copy of the row without a sender.

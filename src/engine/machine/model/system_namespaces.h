@@ -29,6 +29,7 @@ inline constexpr std::string_view kGroupConfigNamespace = "queen-kafka";
 inline constexpr std::string_view kRestoreNamespace = "queen-restore";
 inline constexpr std::string_view kAccessNamespace = "_access";
 inline constexpr std::string_view kConnectorsNamespace = "_postgres";
+inline constexpr std::string_view kEncryptedNamespace = "_encrypted";
 inline constexpr std::string_view kProxyMetaNamespace = "px.meta";
 inline constexpr std::string_view kProxyDirectoryNamespace = "px.directory";
 inline constexpr std::string_view kProxyChangesNamespace = "px.changes";
@@ -127,6 +128,8 @@ inline constexpr std::array kSystemNamespaces{
     SystemNamespace{.name = kConnectorsNamespace,
                     .exemption = {.disk = true, .memory = true, .quota = ChargedUpTo::reserve},
                     .on_erase = store::OnErase::reported},
+    // The names of the queues that were encrypted when they were deleted (model/encryption.h).
+    SystemNamespace{.name = kEncryptedNamespace},
     detail::in_reserved_tenant(kProxyMetaNamespace),       // this KV namespace has only two rows
     detail::in_reserved_tenant(kProxyDirectoryNamespace),  // has a KV row for each tenant, user and API key
     detail::in_reserved_tenant(kProxyChangesNamespace),    // this KV namespace has at most 256 rows

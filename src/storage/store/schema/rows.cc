@@ -89,7 +89,7 @@ void row_layout(auto& io, Is<GroupRow> auto& row) {
 }
 
 void row_layout(auto& io, Is<SequenceRow> auto& row) {
-  versioned_fields(io, row, {4});
+  versioned_fields(io, row, {4, 7});
 }
 
 void row_layout(auto& io, Is<ErasureRow> auto& row) {

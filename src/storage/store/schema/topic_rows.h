@@ -124,13 +124,18 @@ struct SequenceRow {
   std::int64_t staged = 0;
   // The Kafka LogAppendTime of each of the producer's last batches that was given one, oldest first.
   std::vector<std::int64_t> append_times_ms = {};
+  // A digest of each of the producer's last batches that has one, oldest first. Added in row version 3.
+  std::vector<std::uint64_t> digests = {};
 
   void append_to(Bytes& out) const;
   bool valid() const { return !batches.empty(); }
-  std::uint8_t version() const { return written_at != 0 ? 2 : 1; }
+  std::uint8_t version() const {
+    if (!digests.empty()) return 3;
+    return written_at != 0 ? 2 : 1;
+  }
 };
 BOOST_DESCRIBE_STRUCT(SequenceRow, (),
-                      (expires_at, topic_id, epoch, batches, written_at, staged, append_times_ms))
+                      (expires_at, topic_id, epoch, batches, written_at, staged, append_times_ms, digests))
 
 struct TransactorKey {
   std::string tenant, transactional_id;
