@@ -35,6 +35,7 @@ class History {
     network_.faults = plan_.network;
     bucket_.faults = plan_.bucket;
     bucket_.conditional_writes = Rng(plan_.seed, "conditional writes").chance(50);
+    bucket_.draw_paging(plan_.seed);
     node_.sink_port().faults = plan_.sink_calls;
     node_.sink_port().page_rows_max = plan_.page_rows_max;
     scheduler_.set_stall_us_max(plan_.stall_us_max);

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "s3/digests.h"
+#include "support/paged_listing.h"
 
 namespace queen::s3 {
 namespace {
@@ -63,6 +64,7 @@ struct MemoryObjectStore::State {
   bool hides_read();
   PutDone store(const std::string& key, const Bytes& body);
   Listing find(const std::string& prefix, const std::string& start_after, int max_keys);
+  bool short_pages = false;
 
   Executor& executor;
   mutable std::mutex mutex;  // guards the members below and every Pending
@@ -161,20 +163,13 @@ PutDone MemoryObjectStore::State::store(const std::string& key, const Bytes& bod
 
 Listing MemoryObjectStore::State::find(const std::string& prefix, const std::string& start_after,
                                        int max_keys) {
-  Listing listing;
-  if (hides_read()) return listing;
+  if (hides_read()) return {};
   const auto limit = static_cast<std::size_t>(std::clamp(max_keys, 1, 1000));
-  auto at = std::max(prefix, start_after) == prefix ? objects.lower_bound(prefix)
-                                                    : objects.upper_bound(start_after);
-  if (at != objects.end() && at->first == start_after) ++at;  // start_after equals the prefix
-  for (; at != objects.end() && at->first.starts_with(prefix); ++at) {
-    if (listing.keys.size() == limit) {
-      listing.truncated = true;
-      break;
-    }
-    listing.keys.push_back(at->first);
-    listing.details.push_back({at->second.size(), std::nullopt});
-  }
+  std::size_t pages = 0;
+  Listing listing =
+      list_in_pages(objects, prefix, start_after, limit, [&] { return short_pages ? pages++ % 2 : limit; });
+  for (const std::string& key : listing.keys)
+    listing.details.push_back({objects.at(key).size(), std::nullopt});
   return listing;
 }
 
@@ -330,6 +325,11 @@ void MemoryObjectStore::hide_next_reads(int count) {
 void MemoryObjectStore::cancelled_puts_land(bool land) {
   const std::lock_guard lock(state_->mutex);
   state_->cancelled_puts_land = land;
+}
+
+void MemoryObjectStore::shorten_pages() {
+  const std::lock_guard lock(state_->mutex);
+  state_->short_pages = true;
 }
 
 void MemoryObjectStore::multipart_threshold(std::uint64_t bytes) {

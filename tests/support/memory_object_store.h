@@ -56,6 +56,8 @@ class MemoryObjectStore final : public ObjectStore {
   void drop_next_puts(int count);
   // The next `count` HEADs, GETs and LISTs find nothing.
   void hide_next_reads(int count);
+  // From now on, the pages of a listing have no key and one key in turn.
+  void shorten_pages();
   // Sets whether a PUT cancelled in flight is stored anyway. Defaults to false.
   void cancelled_puts_land(bool land);
   // Larger bodies are treated as 16 MiB parts, with a call to between_parts between them. Defaults to 64 MiB.

@@ -4,6 +4,7 @@ queen_add_module(s3
   digests.cc
   directory.cc
   http_client.cc
+  paging.cc
   request_limiter.cc
   detail/call.cc
   detail/call_queue.cc

@@ -56,8 +56,7 @@ struct ObjectDetails {
 };
 struct Listing {
   std::vector<std::string> keys;
-  bool truncated = false;  // more after keys.back()
-  bool stuck = false;      // the listing ended early because the store's pagination made no progress
+  bool truncated = false;                   // more may follow keys.back(); never set if `keys` is empty
   std::vector<ObjectDetails> details = {};  // of each key, in the same order
 };
 
@@ -94,7 +93,8 @@ class ObjectStore {
   virtual void get_range(std::string key, ByteRange range, Done<std::optional<Bytes>> done) = 0;
   // Returns the size in bytes, or nullopt if the key is absent.
   virtual void head(std::string key, Done<std::optional<std::uint64_t>> done) = 0;
-  // Lists, in order, up to `max_keys` (1..1000) keys that start with `prefix` and follow `start_after`.
+  // Lists, in order, up to `max_keys` (1..1000) keys that start with `prefix` and follow `start_after`. It
+  // may return fewer although more follow, but returns none only if there are none.
   virtual void list(std::string prefix, std::string start_after, int max_keys, Done<Listing> done) = 0;
   // Deletes the object. Succeeds if the key is absent.
   virtual void remove(std::string key, Done<RemoveDone> done) = 0;

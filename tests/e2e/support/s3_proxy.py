@@ -1,7 +1,7 @@
 """A fault-injecting proxy between the broker and the S3 server.
 
 Requests are forwarded unchanged, including the Host header, so the server still verifies their signatures. Only
-`IgnoreCondition` changes a request, and signs it again."""
+`IgnoreCondition` and `EmptyPages` change a request, and sign it again."""
 
 import contextlib
 import http.client
@@ -22,6 +22,10 @@ from botocore.credentials import Credentials
 from ports import free_port
 
 ERROR = '<?xml version="1.0"?><Error><Code>%s</Code><Message>on order</Message><RequestId>proxy-1</RequestId></Error>'
+EMPTY_PAGE = (
+    "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>%s</NextContinuationToken>"
+    "</ListBucketResult>"
+)
 
 
 class RecordedRequest(typing.NamedTuple):
@@ -67,6 +71,25 @@ class FakeResponse(Fault):
     def apply(self, handler: "Handler", body_length: int) -> None:
         handler.rfile.read(body_length)
         handler.respond(self.status, self.headers, self.body)
+
+
+class EmptyPages(Fault):
+    """Begins every listing with two pages that are empty and truncated, as S3 may after many delete markers.
+
+    The request after them is signed again without its token, so the proxy needs the keys."""
+
+    def __init__(self, access_key: str, secret_key: str):
+        super().__init__("GET", r"list-type=2", math.inf)
+        self.signer = S3SigV4Auth(Credentials(access_key, secret_key), "s3", "us-east-1")
+
+    def apply(self, handler: "Handler", body_length: int) -> None:
+        token = re.search(r"continuation-token=(\w+)&", handler.path)
+        if token and token[1] == "second":
+            handler.path = handler.path.replace(token[0], "")
+            handler.sign(self.signer, b"")
+            handler.respond(*handler.forward(b""))
+        else:
+            handler.respond(200, [], (EMPTY_PAGE % ("second" if token else "first")).encode())
 
 
 class CloseInBody(Fault):
@@ -139,12 +162,7 @@ class IgnoreCondition(ConditionFault):
     def apply(self, handler: "Handler", body_length: int) -> None:
         body = handler.rfile.read(body_length)
         del handler.headers["If-None-Match"]
-
-        url = f"http://{handler.headers['Host']}{handler.path}"
-        request = AWSRequest(handler.command, url, dict(handler.headers.items()), body)
-        self.signer.add_auth(request)
-        handler.headers = request.headers
-
+        handler.sign(self.signer, body)
         handler.respond(*handler.forward(body))
 
 
@@ -168,6 +186,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.wfile.write(body)
         except OSError:
             self.drop()
+
+    def sign(self, signer: S3SigV4Auth, body: bytes) -> None:
+        url = f"http://{self.headers['Host']}{self.path}"
+        request = AWSRequest(self.command, url, dict(self.headers.items()), body)
+        signer.add_auth(request)
+        self.headers = request.headers
 
     def forward(self, body: bytes) -> tuple[int, list[tuple[str, str]], bytes]:
         connection = http.client.HTTPConnection(self.server.proxy.target, timeout=60)

@@ -68,6 +68,7 @@ ClusterHistory::ClusterHistory(const HistoryPlan& plan, Trace::Keep keep)
   scheduler_.set_stall_us_max(plan_.stall_us_max);
   bucket_.faults = plan_.bucket;
   bucket_.conditional_writes = Rng(plan_.seed, "conditional writes").chance(50);
+  bucket_.draw_paging(plan_.seed);
   peers_.faults = plan_.cluster->network;
   peers_.on_send[0] = std::bind_front(&ClusterObserver::on_send, &observer_);
   world_.on_exit = [this](const SimNode& node) { clients_.reset_connections(node); };

@@ -317,6 +317,7 @@ class RestoredNode {
         disk_(std::move(volume)),
         run_(harness_, plan_, settings_, earlier.model.restored(from.began, from.ended)) {
     for (const auto& [key, body] : old_.bucket.objects()) bucket_.put(key, body);
+    bucket_.draw_paging(old_.seed);
   }
 
   // Ends with the node stopped.

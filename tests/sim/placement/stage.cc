@@ -15,6 +15,7 @@ PlacementStage::PlacementStage(const HistoryPlan& history, Trace::Keep keep)
   scheduler.set_step_us_max(plan.cluster->step_us_max);
   scheduler.set_stall_us_max(plan.stall_us_max);
   bucket.faults = plan.bucket;
+  bucket.draw_paging(plan.seed);
   peers.faults = plan.cluster->network;
   map.groups.resize(tenants.count());
   for (std::size_t number = 0; number < tenants.count(); ++number) {

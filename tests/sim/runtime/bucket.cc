@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <array>
 
+#include "support/paged_listing.h"
+
 namespace queen::sim {
 namespace {
 
@@ -113,16 +115,7 @@ class SimBucketClient final : public s3::ObjectStore {
     send<s3::Listing>(
         prefix,
         [bucket = &bucket_, prefix, start_after, max_keys] {
-          s3::Listing listing;
-          for (auto at = bucket->objects().upper_bound(std::max(start_after, prefix));
-               at != bucket->objects().end() && at->first.starts_with(prefix); ++at) {
-            if (listing.keys.size() == static_cast<std::size_t>(max_keys)) {
-              listing.truncated = true;
-              break;
-            }
-            listing.keys.push_back(at->first);
-          }
-          return listing;
+          return bucket->list(prefix, start_after, max_keys);
         },
         std::move(done));
   }
@@ -234,6 +227,18 @@ bool SimBucket::put(const std::string& key, std::shared_ptr<const Bytes> body, b
 
 void SimBucket::remove(const std::string& key) {
   if (objects_.erase(key) > 0 && on_remove) on_remove(key);
+}
+
+s3::Listing SimBucket::list(const std::string& prefix, const std::string& start_after, int max_keys) {
+  const auto keys_max = static_cast<std::size_t>(max_keys);
+  return s3::list_in_pages(objects_, prefix, start_after, keys_max, [&] {
+    return page_sizes_ ? page_sizes_->pick<std::size_t>({0, 0, 3, keys_max}) : keys_max;
+  });
+}
+
+void SimBucket::draw_paging(std::uint64_t seed) {
+  Rng rng(seed, "paging");
+  if (rng.chance(33)) page_sizes_.emplace(rng);
 }
 
 std::unique_ptr<s3::ObjectStore> make_bucket_client(Scheduler& scheduler, SimBucket& bucket,

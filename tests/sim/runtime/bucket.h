@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
@@ -40,6 +41,9 @@ class SimBucket {
   // Returns false if the condition fails.
   bool put(const std::string& key, std::shared_ptr<const Bytes> body, bool if_absent = false);
   void remove(const std::string& key);
+  s3::Listing list(const std::string& prefix, const std::string& start_after, int max_keys);
+  // In a third of the seeds, makes many pages of listings short or empty, as after many deletions.
+  void draw_paging(std::uint64_t seed);
   const std::map<std::string, std::shared_ptr<const Bytes>>& objects() const { return objects_; }
   const std::vector<AppliedPut>& puts() const { return puts_; }
   BucketFaults faults;
@@ -51,6 +55,7 @@ class SimBucket {
  private:
   std::map<std::string, std::shared_ptr<const Bytes>> objects_;
   std::vector<AppliedPut> puts_;
+  std::optional<Rng> page_sizes_;
 };
 
 // Creates a client for one boot of a node. Requests in flight when the node dies may still arrive.

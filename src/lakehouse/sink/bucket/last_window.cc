@@ -35,17 +35,17 @@ std::string bucket_of_intent(std::string_view json) {
 }
 
 // Returns true if the sink has written no commit of the queue at `path`, as shown by an empty folder of
-// manifests. Returns false if the bucket cannot be listed.
+// manifests.
 Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& lease, const LakePath& path) {
   const std::string key = manifest_key(path, 1), folder = key.substr(0, key.rfind('/') + 1);
   bool empty = true;
-  const KeysVisitor visit = [&empty](const auto& keys, std::string&) -> Task<bool> {
-    empty = keys.empty();
+  const KeysVisitor visit = [&empty](const auto&, std::string&) -> Task<bool> {
+    empty = false;
     co_return false;
   };
   const auto listed = co_await each_page(context, lease, folder, "", visit);
   if (!listed) co_return tl::unexpected(listed.error());
-  co_return empty && *listed == Listed::done;
+  co_return empty;
 }
 
 RunStop bucket_behind(const std::string& location) {

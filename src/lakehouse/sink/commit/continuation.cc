@@ -133,7 +133,6 @@ class Continuation {
 
     const auto listed = co_await each_page(context_, lease_, folder, first, visit);
     if (!listed) co_return listed.error();
-    if (*listed != Listed::done) co_return cannot_read(folder, "the bucket cannot be listed");
     co_return std::nullopt;
   }
 

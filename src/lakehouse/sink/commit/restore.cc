@@ -3,8 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <climits>
-#include <tuple>
 #include <utility>
 
 #include "base/hash.h"
@@ -23,7 +21,7 @@
 namespace queen::sink {
 namespace {
 
-constexpr int kListRetries = 3, kListRetriesAfterExpiry = 8, kRefusalRetriesMax = 4;
+constexpr int kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
 
@@ -255,57 +253,39 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
 // error is retried.
 struct CheckpointRetries {
   bool expired = false;
-  int retries_left = INT_MAX;
   int refusals = 0;
   Backoff backoff{};
 
   // Backs off and returns true if the request should be retried.
   Task<bool> wait(QueueContext& context, Lease& lease, const s3::S3Error& error) {
     const bool again = error.throttled || (expired && (error.retriable || refusals++ < kRefusalRetriesMax));
-    if (!again || retries_left-- == 0 || interrupted(context, lease)) co_return false;
+    if (!again || interrupted(context, lease)) co_return false;
 
     context.record_error("get_failed", format_error("checkpoint", error));
     const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
     co_await context.interrupt.pause(std::max(kSecondUs, us));
-
-    // Waits until the bucket responds to a HEAD, whatever the result, so that an outage of any length uses up
-    // only one of the limited retries.
-    const std::string any_key = manifest_key(context.path, 1);
-    if (expired) std::ignore = co_await head_object(context, lease, any_key);
     co_return !interrupted(context, lease);
   }
 };
 
 // Lists the queue's checkpoints in the bucket, and returns the highest window number, up to `k_max`, that has
 // one.
-Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
-                                                     CheckpointRetries retries) {
-  // Listing the checkpoints is retried only a limited number of times, because the queue must be copied even
-  // if the bucket never allows a listing.
-  retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
-  const std::function fetch = [&](std::string after) -> Task<ListedPage> {
-    while (!interrupted(context, lease)) {
-      auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after,
-                                                   context.sink.node.bounds.listed_keys);
-      if (page.ok()) co_return std::move(page.value);
-      const bool again = co_await retries.wait(context, lease, *page.error);
-      if (again) continue;
-      warn_checkpoint(context, format_error("list", *page.error));
-      break;
-    }
-    co_return ListedPage();
-  };
-
+Task<tl::expected<std::optional<std::uint64_t>, RunStop>> newest_checkpoint(QueueContext& context,
+                                                                            Lease& lease,
+                                                                            std::uint64_t k_max) {
   std::optional<std::uint64_t> newest;
   const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
     for (const std::string& key : keys)
       if (const auto k = parse_checkpoint_key(context.path, key); k && *k <= k_max)
         newest = std::max(newest, k);
-    co_return true;
+    co_return !interrupted(context, lease);
   };
-  const auto listed = co_await each_page(fetch, "", visit);
-  if (listed == Listed::stuck) warn_checkpoint(context, "a page of the listing does not advance");
-  co_return listed == Listed::done ? newest : std::nullopt;
+
+  if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
+  const auto listed = co_await each_page(context, lease, checkpoint_prefix(context.path), "", visit);
+  if (!listed) co_return tl::unexpected(listed.error());
+  if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
+  co_return newest;
 }
 
 // Fails if the partition offsets in `checkpoint` would take too much memory, and otherwise accounts for them.
@@ -367,17 +347,17 @@ Task<bool> needs_no_positions(QueueContext& context) {
   co_return page && page->error == kErrorUnknown && page->tombstones.empty();
 }
 
-Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored) {
+Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored,
+                                                std::uint64_t k) {
   const Committed last = stored.point.committed.value_or(Committed());
   CheckpointRetries retries;
   retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
-  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
   // Ignore a checkpoint that belongs to the commits that `queenctl lake continue` took over from the bucket
   // after a restore. Its read offsets refer to the log before the restore. The restored log may have given
   // those offsets to other records, which would be skipped.
-  if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
+  if (last.continued_k > 0 && k <= last.continued_k) co_return std::nullopt;
 
-  const std::string key = checkpoint_key(context.path, *k);
+  const std::string key = checkpoint_key(context.path, k);
   auto checkpoint = co_await get_checkpoint(context, lease, key, retries);
   if (!checkpoint) co_return std::nullopt;
   if (!checkpoint->parts.empty()) {
@@ -522,8 +502,11 @@ Task<std::optional<RunStop>> examine_bucket(QueueContext& context, Lease& lease,
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
 
-  if (committed_k > 0 || (out.point.start && out.baseline))
-    out.point.checkpoint = co_await read_checkpoint(context, lease, out);
+  if (committed_k > 0 || (out.point.start && out.baseline)) {
+    const auto newest = co_await newest_checkpoint(context, lease, committed_k);
+    if (!newest) co_return newest.error();
+    if (*newest) out.point.checkpoint = co_await read_checkpoint(context, lease, out, **newest);
+  }
   if (checked) co_return std::nullopt;
 
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
@@ -565,8 +548,7 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   const auto listed = co_await each_page(context, lease, prefix, first, visit);
   if (!listed || stop) co_return tl::unexpected(stop ? *stop : listed.error());
 
-  if (maintained || *listed == Listed::unavailable)
-    co_return co_await find_later_marker(context, lease, context.path, k);
+  if (maintained) co_return co_await find_later_marker(context, lease, context.path, k);
   co_return later;
 }
 

@@ -14,8 +14,8 @@
 //
 // Windows are written in order, so it suffices to look for the manifest of the first unexplained window, and
 // for data objects from that window on. Maintenance may have deleted both, but it first writes a marker with
-// a window number, which is read as well. If the bucket cannot be listed, only the manifest and the marker
-// are checked.
+// a window number, which is read as well. Only a finished listing shows that there is no such object, so
+// the queue waits while the bucket cannot be listed.
 //
 // An intent from a backup does not prove that window k + 1 in the bucket suits this log, because a later
 // state of the log may have redone it with fewer records. So find_finished() accepts a manifest only if it
@@ -66,9 +66,9 @@ std::string baseline_pages_prefix(const QueueContext& context);
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
 
 // Looks in the bucket for data of the sink's window (its unit of commit) number `k` or later. Returns the key
-// of a data object, or of the marker left when maintenance deleted one. The key is empty if there is none, or
-// if the bucket cannot be listed. Such data starts at or after the time `t_end`, and keys sort by day, hour
-// and window, so one request usually suffices, whatever QUEEN_S3_ALIGN was.
+// of a data object, or of the marker left when maintenance deleted one. The key is empty if there is none.
+// Such data starts at or after the time `t_end`, and keys sort by day, hour and window, so one request
+// usually suffices, whatever QUEEN_S3_ALIGN was.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
                                                            std::uint64_t k, std::int64_t t_end);
 

@@ -163,30 +163,29 @@ class ErasureSync {
 
   Task<bool> replay_folder(const std::string& folder) {
     std::string& replayed = after_[folder];
-    bool ok = true;
-    const std::function fetch = [&](std::string after) -> Task<ListedPage> {
-      ok = !interrupt_.stopping();
-      if (!ok) co_return ListedPage();
-      after = std::max(after, folder + erasures_from(document_.known_before));
-      auto page = co_await sink_.store.list(folder, after, sink_.node.bounds.listed_keys);
-      if (page.ok()) co_return std::move(page.value);
-      if (page.error->status == 403 && folder != folder_)
-        sink_.log.warn("listing_skipped", {{"prefix", folder}, {"error", format_error("list", *page.error)}});
-      else
-        ok = failed(format_error("list " + folder, *page.error));
-      co_return ListedPage();
-    };
+    for (bool more = true; more;) {
+      if (interrupt_.stopping()) co_return false;
+      const std::string after = std::max(replayed, folder + erasures_from(document_.known_before));
+      const auto page = co_await sink_.store.list(folder, after, sink_.node.bounds.listed_keys);
+      if (!page.ok())
+        co_return is_given_up(folder, *page.error) || failed(format_error("list " + folder, *page.error));
 
-    const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
-      for (const std::string& key : keys) {
-        ok = co_await replay_one(key);
-        if (!ok) break;
+      for (const std::string& key : page.value->keys) {
+        const bool repeated = co_await replay_one(key);
+        if (!repeated) co_return false;
         replayed = key;
       }
-      co_return ok;
-    };
-    const auto listed = co_await each_page(fetch, replayed, visit);
-    co_return listed == Listed::stuck ? failed("the listing of " + folder + " does not advance") : ok;
+      more = page.value->truncated;
+    }
+    co_return true;
+  }
+
+  // Returns true, with a warning, if `folder` is under an earlier prefix to which the sink has lost its
+  // access.
+  bool is_given_up(const std::string& folder, const s3::S3Error& error) {
+    if (folder == folder_ || error.s3_code != "AccessDenied") return false;
+    sink_.log.warn("listing_skipped", {{"prefix", folder}, {"error", format_error("list", error)}});
+    return true;
   }
 
   // Repeats the erasure that is recorded at `key`. The record needs this sink's signature, because whoever

@@ -177,7 +177,7 @@ class InventoryRebuild {
       co_return !stop_;
     };
     const auto listed = co_await each_page(context_, draft_.lease, folder, "", visit);
-    if (listed != Listed::done) proceed(listed);
+    proceed(listed);
   }
 
   void note_prefix(const std::string& key) {

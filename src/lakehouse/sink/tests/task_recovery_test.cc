@@ -121,7 +121,7 @@ TEST(RedoObjects, AreKeptAfterRetentionAndOnlyTheRestIsLost) {
   }
 }
 
-void fail_listings(TestEnv& env, int status, int count = 1'000'000) {
+void fail_listings(TestEnv& env, int status, int count) {
   s3::S3Error error;
   error.failure = s3::Failure::status;
   error.status = status;
@@ -130,68 +130,60 @@ void fail_listings(TestEnv& env, int status, int count = 1'000'000) {
   env.store.fail_next(s3::MemoryObjectStore::Kind::list, count, error);
 }
 
-TEST(FailingList, DelaysARunButDoesNotStopIt) {
-  for (const int status : {500, 503, 403}) {
+TEST(FailingList, DelaysTheQueueUntilAListingFinishes) {
+  for (const int status : {500, 503}) {
     TestEnv env;
-    fail_listings(env, status);
-    for (std::uint64_t k = 1; k <= 3; ++k) {
-      push(env, "a", 1);
-      TextLog log;
-      Node node(env, quick_node(), quick_unit(), log);
-      ASSERT_TRUE(env.run_until([&] { return env.committed_k() == k; }, 90 * kSecond)) << status;
-      EXPECT_EQ(log.count("listing_skipped"), 1U);
-    }
-    EXPECT_TRUE(env.check_lake().ok()) << env.check_lake().text();
-  }
-}
-
-TEST(FailingList, DoesNotStopTheProbeOfTheSink) {
-  TestEnv env;
-  push(env, "a", 1);
-  fail_listings(env, 500);
-  ManagerNode node(env, quick_unit(), "node-1@a");
-  EXPECT_TRUE(commits(env, 1));
-}
-
-TEST(FailingList, RedoFindsTheObjectsOfTheFirstAttemptByName) {
-  for (const Layout layout : {Layout::merged, Layout::per_partition}) {
-    TestEnv env;
-    for (const char* partition : {"a", "b"}) push(env, partition, 4);
-    crash_at(env, CrashPoint::mid_upload, unit_with(layout));
-    const auto [key, body] = *env.data_objects().begin();
-    for (const char* partition : {"a", "b"}) env.broker.at(kQueue).trim(partition, 3);
-    fail_listings(env, 500);
+    push(env, "a", 1);
+    fail_listings(env, status, 12);
     Node node(env);
-    ASSERT_TRUE(commits(env, 1));
-    EXPECT_EQ(env.store.object(key), body);
-    EXPECT_EQ(env.data_objects().size(), manifest_of(env, 1).objects.size());
-    EXPECT_EQ(manifest_of(env, 1).records, layout == Layout::merged ? 8U : 5U);
+    ASSERT_TRUE(env.run_until([&] { return !env.store.puts().empty(); }, 3600 * kSecond));
+    EXPECT_GT(env.store.calls(s3::MemoryObjectStore::Kind::list), 12U);
+    EXPECT_TRUE(commits(env, 1));
   }
 }
 
-TEST(FailingList, StillFindsAManifestThatIsAhead) {
+TEST(FailingList, FailsTheQueueIfItIsDenied) {
   TestEnv env;
   push(env, "a", 1);
-  crash_at(env, CrashPoint::after_commit);
-  env.broker.rows.clear();
-  fail_listings(env, 500);
-  expect_bucket_ahead(env);
+  fail_listings(env, 403, 1'000'000);
+  Node node(env);
+  env.run_for(100 * kSecond);
+  EXPECT_EQ(node.row().state, QueueState::failed);
+  EXPECT_TRUE(env.store.puts().empty());
 }
 
-// Only a listing finds the object, and the bucket goes down between the check of the manifest and that
-// listing.
-TEST(FailingList, IsNotSkippedAfterAnOutageOfTheWholeBucket) {
+// Only a listing finds the object, because its window has no manifest.
+TEST(FailingList, DoesNotHideAnObjectThatIsAhead) {
   TestEnv env;
   push(env, "a", 1);
   crash_at(env, CrashPoint::mid_upload);
   env.broker.rows.clear();
-  fail_listings(env, 500, 2);
-  const auto lists = env.store.calls(s3::MemoryObjectStore::Kind::list);
+  fail_listings(env, 500, 12);
   Node node(env);
-  ASSERT_TRUE(env.run_until([&] { return env.store.calls(s3::MemoryObjectStore::Kind::list) > lists; }));
-  env.store.fail_next(s3::MemoryObjectStore::Kind::head, 6, s3::S3Error());
-  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
+  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }, 3600 * kSecond));
   EXPECT_THAT(node.row().last_error->message, HasSubstr("the bucket is ahead"));
+}
+
+TEST(ShortPages, DoNotHideAnObjectThatIsAhead) {
+  TestEnv env;
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::mid_upload);
+  env.broker.rows.clear();
+  env.store.shorten_pages();
+  expect_bucket_ahead(env);
+}
+
+TEST(Skipped, ExcludesAFirstWindowThatWasUploadedBeforeACrash) {
+  for (const CrashPoint point :
+       {CrashPoint::after_intent, CrashPoint::mid_upload, CrashPoint::after_upload}) {
+    TestEnv env;
+    push(env, "a", 3);
+    crash_at(env, point);
+    Node node(env);
+    ASSERT_TRUE(commits(env, 1));
+    env.run_for(10 * kSecond);
+    EXPECT_EQ(node.row().records_skipped, 0U) << name_of(point);
+  }
 }
 
 TEST(Lost, RedoCountsRecordsThatTheIntentCannotList) {

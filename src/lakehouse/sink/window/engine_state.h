@@ -84,7 +84,7 @@ struct WindowEngine::State {
   std::optional<std::string> contradiction;
   bool missing = false;
   bool deleted = false;
-  bool resumed = false;  // the queue already had a commit in the lake when this object was created
+  bool resumed = false;  // the lake has a window of the queue that this object has not read
   bool force = false;
   bool draining = false, finish_open = false, committed_in_drain = false;
   ReadPace pace = ReadPace::full;

@@ -59,6 +59,9 @@ void WindowEngine::adopt_finished() {
   // The interrupted commit that is being finished has already uploaded all its objects, so discard the
   // records that were buffered to write them again.
   if (s.phase == EngineState::filling) s.begin_closing(s.redo->bounds);
+  // Discovery will pass over the window's records, as over those that precede the sink's start. But they are
+  // in the lake, and the earlier owner has counted the others before it announced the window.
+  s.resumed = true;
   // The manifest of this commit was uploaded before the sink restarted, and lacks the lost offsets found
   // since then. Keep them for the manifest of the next commit.
   s.table.keep_unverified_lost(std::exchange(s.closing_lost, {}));

@@ -211,8 +211,8 @@ class WindowEngine {
   // If the sink starts at `latest`, returns the time that this was resolved to, once. The caller saves it,
   // and passes it back in RestorePoint::start after a restart.
   std::optional<std::int64_t> take_chosen_start();
-  // Returns how many existing records the start setting `latest` skipped, or 0 if a window was already
-  // committed when this engine started.
+  // Returns how many existing records the start setting `latest` skipped, or 0 if an earlier owner has
+  // uploaded a whole window.
   std::uint64_t records_skipped() const;
   // Returns offset ranges that left the broker's log unread, but that may have been copied to the lake before
   // this engine started. The caller searches the lake, and passes those that it lacks to add_lost() before

@@ -1,4 +1,4 @@
-// The operations that take one request: get, head, list and delete.
+// The operations other than put: get, head, list and delete.
 #include <aws/s3/model/DeleteObjectRequest.h>
 #include <aws/s3/model/GetObjectRequest.h>
 #include <aws/s3/model/HeadObjectRequest.h>
@@ -10,6 +10,7 @@
 
 #include "base/strings.h"
 #include "s3/detail/call.h"
+#include "s3/paging.h"
 
 namespace queen::s3 {
 namespace {
@@ -52,8 +53,7 @@ Listing listing_of(const model::ListObjectsV2Result& page, const model::ListObje
     listing.keys.push_back(key);
     listing.details.push_back(details);
   }
-  listing.stuck = page.GetIsTruncated() && in_range.empty();  // the caller would request this page for ever
-  listing.truncated = page.GetIsTruncated() && !listing.stuck;
+  listing.truncated = page.GetIsTruncated();
   return listing;
 }
 
@@ -114,19 +114,19 @@ CallResult<Listing> list_objects(Call& call, const std::string& prefix, const st
   model::ListObjectsV2Request request;
   request.WithBucket(context.settings.bucket).WithPrefix(prefix).WithMaxKeys(std::clamp(max_keys, 1, 1000));
   if (!start_after.empty()) request.SetStartAfter(start_after);
-  model::ListObjectsV2Outcome page;
-  auto response =
-      call.request({.operation = kList,
-                    .key = {},
-                    .send = [&](const auto& s3) { return (page = s3.ListObjectsV2(request)).IsSuccess(); },
-                    .check = check_listing,
-                    .limit = {.bytes_max = kListingBytesMax}});
-  if (!response) return tl::unexpected(std::move(response).error());
-  Listing listing = listing_of(page.GetResult(), request);
-  if (listing.stuck)
-    context.log.warn("s3_list_stalled",
-                     {{"bucket", context.settings.bucket}, {"prefix", prefix}, {"after", start_after}});
-  return listing;
+
+  return follow_pages(prefix, [&](const std::string& token) -> CallResult<Page> {
+    if (!token.empty()) request.SetContinuationToken(token);
+    model::ListObjectsV2Outcome page;
+    auto response =
+        call.request({.operation = kList,
+                      .key = {},
+                      .send = [&](const auto& s3) { return (page = s3.ListObjectsV2(request)).IsSuccess(); },
+                      .check = check_listing,
+                      .limit = {.bytes_max = kListingBytesMax}});
+    if (!response) return tl::unexpected(std::move(response).error());
+    return Page{listing_of(page.GetResult(), request), page.GetResult().GetNextContinuationToken()};
+  });
 }
 
 CallResult<RemoveDone> remove_object(Call& call, const std::string& key) {

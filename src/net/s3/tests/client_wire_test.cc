@@ -199,19 +199,33 @@ TEST(ClientWire, ListSendsStartAfterAndDecodesKeys) {
   EXPECT_EQ(server.seen().at(0).target, "/bkt?list-type=2&max-keys=7&prefix=p%2F&start-after=p%2F%01");
 }
 
-TEST(ClientWire, AListPageThatDoesNotAdvanceEndsTheListing) {
-  RecordingServer server([](const RecordedRequest&) {
-    return ServerReply{200,
-                       {},
-                       "<ListBucketResult><IsTruncated>true</IsTruncated><Contents><Key>p/a</Key></"
-                       "Contents></ListBucketResult>"};
+ServerReply truncated_page(const std::string& token, const std::string& contents = "") {
+  return {200,
+          {},
+          "<ListBucketResult><IsTruncated>true</IsTruncated><NextContinuationToken>" + token +
+              "</NextContinuationToken>" + contents + "</ListBucketResult>"};
+}
+
+TEST(ClientWire, ListFollowsTheTokensOfEmptyPages) {
+  RecordingServer server([](const RecordedRequest& seen) {
+    if (seen.target.find("continuation-token=t%2B2") != std::string::npos)
+      return truncated_page("t+3", "<Contents><Key>p/b</Key></Contents>");
+    return truncated_page(seen.target.find("continuation-token=t%2B1") != std::string::npos ? "t+2" : "t+1");
   });
-  TestClient client(test_settings(server));
-  const auto listed = client.list("p/", "p/a");
-  ASSERT_TRUE(listed.ok());
-  EXPECT_TRUE(listed.value->keys.empty());
-  EXPECT_FALSE(listed.value->truncated);
-  EXPECT_TRUE(listed.value->stuck);
+  const Listing listing = TestClient(test_settings(server)).list("p/", "p/a").value.value();
+  EXPECT_THAT(listing.keys, ElementsAre("p/b"));
+  EXPECT_TRUE(listing.truncated);
+  EXPECT_EQ(server.seen().size(), 3U);
+}
+
+TEST(ClientWire, AListingThatDoesNotAdvanceFails) {
+  for (const std::string token : {"", "same"}) {
+    RecordingServer server([&token](const RecordedRequest&) {
+      return truncated_page(token, "<Contents><Key>p/a</Key></Contents>");
+    });
+    const auto listed = TestClient(test_settings(server)).list("p/", "p/a");
+    EXPECT_THAT(listed.error.value().message, HasSubstr("the listing of p/ does not advance"));
+  }
 }
 
 TEST(ClientWire, MissingKeyIsNotAnError) {

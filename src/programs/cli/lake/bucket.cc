@@ -120,12 +120,10 @@ Status LakeBucket::each_key(const std::string& prefix,
     auto page = wait_for<s3::Listing>([&](auto done) { store_.list(prefix, after, kPage, std::move(done)); });
     if (!page.ok()) return unavailable(*page.error);
     s3::Listing& listing = *page.value;
-    if (listing.stuck)
-      return Error{Errc::unavailable, "the store's listing of " + prefix + " does not advance"};
     listing.details.resize(listing.keys.size());
     for (std::size_t i = 0; i < listing.keys.size(); ++i)
       if (auto done = each(listing.keys[i], listing.details[i]); !done) return done;
-    if (!listing.truncated || listing.keys.empty()) return {};
+    if (!listing.truncated) return {};
     after = listing.keys.back();
   }
 }

@@ -26,8 +26,7 @@ struct StoreRequest {
 // Faults in a node's connection to the broker and the bucket.
 struct Link {
   bool dead = false;
-  bool final = false;            // makes a dead node's errors non-retriable, so that its tasks exit
-  bool lists_get_stuck = false;  // a listing of checkpoints does not advance
+  bool final = false;  // makes a dead node's errors non-retriable, so that its tasks exit
   int fail_first_reads = 0;
   Duty duty = Duty::run;
   int ports = 0;                                                                    // that exist
@@ -63,13 +62,6 @@ class LinkedStore final : public s3::ObjectStore {
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
     requests_.push_back({StoreRequest::Kind::list, prefix, max_keys});
-    if (link_.lists_get_stuck && prefix.ends_with("/checkpoint/")) {
-      s3::Listing stuck;
-      stuck.stuck = true;
-      return env_.executor.post([done = std::move(done), stuck = std::move(stuck)]() mutable {
-        done(s3::Outcome<s3::Listing>{std::move(stuck), std::nullopt});
-      });
-    }
     if (!inject_failure(done))
       env_.store.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
   }
