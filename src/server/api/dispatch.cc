@@ -29,8 +29,19 @@ std::string_view named_tenant(const http::Request& request, const ApiSettings& s
   return settings.tenancy_header ? request.tenant_header : std::string_view();
 }
 
+// Whether the sender names a tenant, but would act on the default one, which all such senders share.
+bool names_unserved_tenant(const Request& request) {
+  const http::Request& sent = request.http;
+  if (sent.tenant_header.empty() || sent.tenant_header == kDefaultTenant) return false;
+  return request.policy() == nullptr && named_tenant(sent, request.settings()).empty();
+}
+
 // Sets the tenant of the request, or returns the rejection.
 std::optional<http::Response> resolve_tenant(Request& request) {
+  if (names_unserved_tenant(request))
+    return error_response(bad_request(
+        "this node does not read x-queen-tenant; remove the header, or set QUEEN_TENANCY_HEADER"));
+
   const std::string_view named = named_tenant(request.http, request.settings());
   const auto id = Uuid::parse(named);
   if (!id && !named.empty())

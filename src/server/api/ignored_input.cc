@@ -3,12 +3,12 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
-#include <bitset>
 #include <cctype>
 
 #include "api/route.h"
 #include "api/routes/messages.h"
 #include "base/invariant.h"
+#include "base/small_vector.h"
 #include "base/spelling.h"
 #include "base/text.h"
 #include "base/time_units.h"
@@ -56,6 +56,12 @@ void IgnoredInput::reject_unknown(std::string_view parent, std::string_view name
   if (error_) return;
   error_ = bad_request(fmt::format("{} in {} is unknown; {}", request::quoted_excerpt(name), parent,
                                    meant ? fmt::format("use {}", *meant) : "remove it"));
+}
+
+void IgnoredInput::reject_repeated(std::string_view parent, std::string_view name) {
+  if (error_) return;
+  error_ =
+      bad_request(fmt::format("{} occurs twice in {}; send it once", request::quoted_excerpt(name), parent));
 }
 
 void IgnoredInput::reject(const UnsupportedInput& input) {
@@ -124,9 +130,9 @@ const UnsupportedInput* KnownInput::find_unsupported(std::string_view parent, st
   return nullptr;
 }
 
-// Only the first of a repeated parameter is read, so the others are reported too.
+// A parameter may be repeated with the same value, as happens when a URL is built in several places.
 void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
-  std::bitset<kRouteParametersMax> seen;
+  std::array<std::optional<std::string_view>, kRouteParametersMax> values;
   while (const auto parameter = http::take_parameter(query)) {
     const std::string name = percent_decode(parameter->first, PlusIs::space);
     const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
@@ -136,10 +142,10 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
       out.reject_unknown("query", name, meant);
     else if (index == query_.size())
       out.add_unknown("query", name, query_, outer_);
-    else if (seen[index])
-      out.add("query", name);
-    else
-      seen[index] = true;
+    else if (!values[index])
+      values[index] = parameter->second;
+    else if (*values[index] != parameter->second)
+      out.reject_repeated("query", name);
   }
 }
 
@@ -154,9 +160,16 @@ void KnownInput::check_object(JsonScanner& scanner, const std::string& path, Ign
   const auto known = fields_.find(path);
   if (scanner.peek() != '{' || known == fields_.end()) return void(scanner.value(skipped));
   scanner.enter_object();
+  SmallVector<const std::string_view*, 16> seen;
   for (JsonValue key; scanner.next_field(key);) {
     const std::string name = string_of(key, LoneSurrogate::replace).value_or("");
-    const bool is_known = std::ranges::count(known->second, name) > 0;
+    const auto field = std::ranges::find(known->second, name);
+    const bool is_known = field != known->second.end();
+    if (is_known && std::ranges::count(seen, &*field) > 0)
+      out.reject_repeated(path, name);
+    else if (is_known)
+      seen.push_back(&*field);
+
     const bool is_null = scanner.peek() == 'n';
     if (const auto* input = find_unsupported(path, name); input != nullptr && !is_null)
       out.reject(*input);
@@ -176,7 +189,12 @@ IgnoredInput KnownInput::unknown_in(const Request& request) const {
   IgnoredInput out;
   for (const std::string& sent : request.http.ignored_headers) {
     const std::string name = lower_ascii(sent);
-    if (name != "authorization" || !request.http.principal) out.add("header", name);
+    const bool is_condition = name == "if-match" || name == "if-none-match";
+    if (is_condition && request.route.may_have_effect() && !request.route.is_pop())
+      out.reject({"header", name == "if-match" ? "If-Match" : "If-None-Match",
+                  "conditional requests; to write a key only if it is unchanged, send expect"});
+    else if (name != "authorization" || !request.http.principal)
+      out.add("header", name);
   }
   check_query(request.http.query, out);
   const bool checks_names = checks_ == BodyChecks::all || checks_ == BodyChecks::misspellings;

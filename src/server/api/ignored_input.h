@@ -66,6 +66,8 @@ class IgnoredInput {
                          std::span<const std::string_view> known);
   // Makes it the error of the request, unless there is one. `meant` is the name to use instead, if any.
   void reject_unknown(std::string_view parent, std::string_view name, std::optional<std::string_view> meant);
+  // Likewise for a known name that occurs twice, since only its sender knows which value is meant.
+  void reject_repeated(std::string_view parent, std::string_view name);
   // Makes it the error of the request, in place of any other.
   void reject(const UnsupportedInput& input);
   bool empty() const { return names_.empty(); }

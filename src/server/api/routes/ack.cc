@@ -1,4 +1,6 @@
 // Acks and lease renewal.
+#include <bitset>
+
 #include "api/resources.h"
 #include "api/routes/messages.h"
 #include "wire/client_forms.h"
@@ -102,6 +104,20 @@ bool is_item_field(std::string_view name) {
   return std::ranges::find(kAckItemFields, name) != kAckItemFields.end();
 }
 
+void check_names(const JsonFields& fields, std::string_view parent, std::span<const std::string_view> known,
+                 IgnoredInput& out) {
+  std::bitset<64> seen;
+  fields.each_name([&](std::string_view name) {
+    const auto index = static_cast<std::size_t>(std::ranges::find(known, name) - known.begin());
+    if (index == known.size())
+      out.add_unknown(parent, name, known);
+    else if (seen.test(index))
+      out.reject_repeated(parent, name);
+    else
+      seen.set(index);
+  });
+}
+
 std::optional<RequestError> add_item(const JsonFields& fields, ParsedAck& out) {
   auto item = parse_ack_item(fields, out.body);
   if (!item) return std::move(item).error();
@@ -118,9 +134,7 @@ std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
     if (out.command.items.size() == kAcksMax) return too_many_elements("body.acknowledgments", kAcksMax);
     if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
     if (auto error = add_item(fields, out)) return error;
-    fields.each_name([&](std::string_view name) {
-      if (!is_item_field(name)) out.ignored.add_unknown("body.acknowledgments", name, kAckItemFields);
-    });
+    check_names(fields, "body.acknowledgments", kAckItemFields, out.ignored);
   }
   return std::nullopt;
 }
@@ -140,11 +154,9 @@ RequestResult<ParsedAck> parse_ack(const Request& request) {
   out.counts_only = response_mode == "counts";
   const JsonValue* list = top->find_set("acknowledgments");
   const bool single = list == nullptr || wire::is_empty_array(*list);
+  check_names(*top, "body", kAckFields, out.ignored);
   top->each_name([&](std::string_view name) {
-    if (std::ranges::count(kAckFields, name) == 0)
-      out.ignored.add_unknown("body", name, kAckFields);
-    else if (!single && is_item_field(name))
-      out.ignored.add("body", name);
+    if (!single && is_item_field(name)) out.ignored.add("body", name);
   });
   // These fields are errors at the top level of a batch. If they were ignored there, the items would be
   // completed despite a `status`, or acknowledged without their lease.

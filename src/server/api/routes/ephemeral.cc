@@ -308,8 +308,9 @@ struct EphemeralOptions {
   std::int64_t ttl_seconds = 0, lease_seconds = 0, retry_limit = 0;
   EphemeralWindow window_buffer;
   static constexpr std::array kFields{
-      amount("max_bytes", "Of all payloads; 0 selects the node's default.").in_bytes(),
-      amount("max_length", "In messages; 0 selects the node's default."),
+      amount("max_bytes", "Of all payloads; 0 selects the node's default, which is also the most.", INT64_MAX)
+          .in_bytes(),
+      amount("max_length", "In messages; 0 selects the node's default, which is also the most."),
       field("policy", "What a push into a full queue does.").not_null(),
       amount("ttl_seconds", "Older messages are dropped; 0 keeps them.").in_seconds(),
       amount("lease_seconds", "0 selects the node's default.", ephemeral::kLeaseSecondsMax).in_seconds(),
@@ -373,6 +374,10 @@ Task<Reply<EphemeralDeclaration>> configure(Request& request) {
   if (auto error = check_known(*fields, *request.route.input.body)) co_return *error;
   EphemeralConfigure in;
   if (const auto read = read_body(request.http.body, in); !read) co_return invalid(read.error().error);
+  if (const std::int64_t max = request.settings().ephemeral.queue_length_max; in.options.max_length > max)
+    co_return invalid(fmt::format(
+        "maxLength is {}, and must be at most {}; lower it, or raise QUEEN_EPHEMERAL_QUEUE_MAX_LENGTH",
+        in.options.max_length, max));
   if (auto error = check_name("queue", in.queue)) co_return *error;
   if (auto refusal = request.authorize(Action::manage, Resource::queue(in.queue))) co_return *refusal;
   if (auto rejection = check_limiter(request)) co_return *rejection;

@@ -27,9 +27,7 @@ class PushParser {
         out_.ignored.add_unknown("body", key.unquoted(), wire::kFieldNames<PushRequest>);
         continue;
       }
-      // If a field is repeated, the last value wins, as in all other routes.
-      out_.items.clear();
-      items_seen = true;
+      if (std::exchange(items_seen, true)) out_.ignored.reject_repeated("body", "items");
       read_items();
       if (error_) return *std::move(error_);
     }
@@ -50,7 +48,7 @@ class PushParser {
 
   void read_item() {
     broker::PushItem item;
-    queue_seen_ = payload_seen_ = false;
+    queue_seen_ = payload_seen_ = partition_seen_ = transaction_id_seen_ = trace_id_seen_ = false;
     content_.reset();
     if (!scanner_.enter_object()) return;
     for (JsonValue key; !error_ && scanner_.next_field(key);) {
@@ -73,24 +71,31 @@ class PushParser {
 
   void read_field(const JsonValue& key, broker::PushItem& item) {
     const std::string_view name = name_of(key);
+    const auto see = [&](bool& seen) {
+      if (std::exchange(seen, true)) out_.ignored.reject_repeated("body.items", name);
+    };
     if (name == "payload") {
-      payload_seen_ = true;
+      see(payload_seen_);
       item.null_payload = scratch_.is_null();
       item.payload = item.null_payload ? std::string_view{} : scratch_.text;
     } else if (name == "queue") {
-      queue_seen_ = true;
+      see(queue_seen_);
       if (const auto text = text_of("queue")) item.queue = *text;
     } else if (name == "partition") {
+      see(partition_seen_);
       item.partition = optional_text("partition").value_or(std::string_view{});
     } else if (name == "transactionId") {
+      see(transaction_id_seen_);
       item.transaction_id = optional_text("transactionId");
       if (item.transaction_id && item.transaction_id->size() > request::kTransactionIdBytesMax)
         reject(bad_body("transactionId is longer than 65535 bytes"));
     } else if (name == "traceId") {
+      see(trace_id_seen_);
       const std::string_view text = optional_text("traceId").value_or("");
       item.trace_id = wire::parse_trace_id(text);
       if (!item.trace_id && !text.empty()) reject(bad_body(wire::kBadTraceId));
     } else if (JsonValue* member = (content_ ? *content_ : content_.emplace()).find(name)) {
+      if (!member->text.empty()) out_.ignored.reject_repeated("body.items", name);
       *member = scratch_;
     } else {
       out_.ignored.add_unknown("body.items", name, wire::kFieldNames<PushItem>);
@@ -124,7 +129,8 @@ class PushParser {
   std::optional<wire::ContentInput> content_;  // of the current item; empty for a plain one
   PushBody out_;
   std::optional<RequestError> error_;
-  bool queue_seen_ = false, payload_seen_ = false;
+  bool queue_seen_ = false, payload_seen_ = false, partition_seen_ = false, transaction_id_seen_ = false,
+       trace_id_seen_ = false;
 };
 
 std::string_view name_of(broker::PushItemResponse::Status status) {

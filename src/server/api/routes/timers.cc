@@ -349,9 +349,8 @@ Task<Reply<TimerPage, TimerCount>> list(Request& request) {
   const bool counts = request.http.query_value("mode").has_value();
   if (const auto rejection = counts ? check_count_query(request, query) : std::nullopt)
     co_return reject(*rejection);
-  IgnoredInput ignored;
-  if (!counts && !query.prefix.empty()) ignored.add("query", "prefix");
-  request.report(ignored);
+  if (!counts && !query.prefix.empty())
+    co_return reject(invalid("prefix needs mode=count; a list starts at `after`"));
 
   const std::string& queue = request.param("queue");
   const Names keys = counts ? Names::starting_with(query.prefix) : Names::some();
