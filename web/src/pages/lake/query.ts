@@ -1,25 +1,23 @@
 import type { Lake, LakeQueue, SchemaField } from '../../api/lake';
+import { sqlIdentifier, sqlLiteral } from '../../lib/quoting';
 import { splitName } from './schema';
 
 const QUERY_COLUMNS_MAX = 8;
 const NUMBER_TYPE = /^(int|long|float|double|decimal)/;
 
-const literal = (text: string) => `'${text.replaceAll("'", "''")}'`;
-const identifier = (text: string) => `"${text.replaceAll('"', '""')}"`;
-
 function secret({ bucket }: Lake): string {
   if (bucket?.endpoint === '') return "-- The lake is a directory, so run this on the broker's machine.";
   const url = URL.parse(bucket?.endpoint ?? '');
-  const endpoint = url ? `, ENDPOINT ${literal(url.host)}, USE_SSL ${url.protocol === 'https:'}` : '';
+  const endpoint = url ? `, ENDPOINT ${sqlLiteral(url.host)}, USE_SSL ${url.protocol === 'https:'}` : '';
   const style = bucket?.pathStyle ? ", URL_STYLE 'path'" : '';
-  const region = literal(bucket?.region ?? '');
+  const region = sqlLiteral(bucket?.region ?? '');
   return `CREATE SECRET (TYPE s3, KEY_ID '<key>', SECRET '<secret>', REGION ${region}${endpoint}${style});`;
 }
 
 function source({ catalog, format }: Lake, queue: LakeQueue): string {
-  if (catalog) return `lake.${catalog.namespace}.${identifier(queue.name)}`;
+  if (catalog) return `lake.${catalog.namespace}.${sqlIdentifier(queue.name)}`;
   const [read, pattern] = format === 'parquet' ? ['read_parquet', '*.parquet'] : ['read_ndjson', '*.jsonl*'];
-  return `${read}(${literal(`${queue.location}/**/${pattern}`)}, union_by_name = true)`;
+  return `${read}(${sqlLiteral(`${queue.location}/**/${pattern}`)}, union_by_name = true)`;
 }
 
 /**
@@ -39,14 +37,14 @@ function queriedFields(schema: SchemaField[]): SchemaField[] {
 
 /** A number that did not fit its column is in the successor, which older rows may still lack. */
 function selected(field: SchemaField, schema: SchemaField[]): string {
-  const path = ({ name }: SchemaField) => name.split('.').map(identifier).join('.');
+  const path = ({ name }: SchemaField) => name.split('.').map(sqlIdentifier).join('.');
   const successor = schema.find(
     ({ replaces, source, type }) =>
       replaces === field.name && source !== 'declaration' && NUMBER_TYPE.test(type),
   );
 
   const value = successor ? `coalesce(${path(successor)}, ${path(field)})` : path(field);
-  return successor || field.depth > 0 ? `${value} AS ${identifier(field.name)}` : value;
+  return successor || field.depth > 0 ? `${value} AS ${sqlIdentifier(field.name)}` : value;
 }
 
 /** Returns DuckDB statements that read a queue from the lake. Credentials are left for the user to fill in. */
@@ -63,7 +61,7 @@ export function duckdbQuery(
   const select = columns.length
     ? `SELECT "partition", ts,\n  ${columns.join(',\n  ')}\n${from}`
     : `SELECT * ${from}`;
-  const endpoint = literal(new URL(`.${lake.catalog.path}`, location.href).href);
+  const endpoint = sqlLiteral(new URL(`.${lake.catalog.path}`, location.href).href);
   const authorization = needsToken ? "TOKEN '<token>'" : "AUTHORIZATION_TYPE 'none'";
   return [
     secret(lake),

@@ -2,6 +2,7 @@
   import { credentials } from '../../api/http';
   import type { Queue } from '../../api/queues';
   import { bytes, count, rate } from '../../lib/format';
+  import { shellWord } from '../../lib/quoting';
   import { href } from '../../lib/route.svelte';
   import { session } from '../../lib/session.svelte';
   import Badge from '../../ui/Badge.svelte';
@@ -25,7 +26,7 @@
     { title: 'Retained', numeric: true, sortBy: (queue) => queue.retainedBytes },
   ];
   const AUTHORIZATION = credentials.token || credentials.cluster ? ' -H "Authorization: Bearer $TOKEN"' : '';
-  const FIRST_PUSH = `curl ${new URL('api/v1/push', location.href)}${AUTHORIZATION} -d '{"items":[{"queue":"orders","payload":{"id":1}}]}'`;
+  const FIRST_PUSH = `curl ${shellWord(new URL('api/v1/push', location.href).href)}${AUTHORIZATION} -d '{"items":[{"queue":"orders","payload":{"id":1}}]}'`;
 </script>
 
 <Table rows={queues} columns={COLUMNS} key={(queue) => queue.name} {sort}>
