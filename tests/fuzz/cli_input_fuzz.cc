@@ -17,8 +17,8 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
       INVARIANT(is_json(message->payload), "a payload of {} bytes is not JSON", message->payload.size());
   for (const std::string& json : yaml_to_json(text).value_or(std::vector<std::string>()))
     INVARIANT(is_json(json), "YAML of {} bytes became invalid JSON", size);
-  for (const Type type : {Type::integer, Type::duration, Type::seconds, Type::time})
-    ignore(normalize(type, text, 0), "any result will do");
+  for (const Type type : {Type::integer, Type::duration, Type::seconds, Type::age, Type::size, Type::time})
+    ignore(normalize({"--value", type}, text, 0), "any result will do");
   const JsonView response(text);
   json_to_yaml(response);
   for (const auto& lines :

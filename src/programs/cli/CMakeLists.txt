@@ -62,6 +62,7 @@ queen_add_module(cli_commands
   commands/cluster.cc
   commands/completion.cc
   commands/config.cc
+  commands/configure.cc
   commands/connector/connector.cc
   commands/connector/document.cc
   commands/connector/report.cc

@@ -28,7 +28,7 @@ struct ParsedCommand {
 CLI::Option* add_option(CLI::App& app, const Option& option) {
   const std::string names(option.names());
   CLI::Option* added = option.type == Type::flag ? app.add_flag(names) : app.add_option(names);
-  added->description(std::string(option.help))->required(option.required());
+  added->description(help_of(option))->required(option.required());
   if (option.type != Type::flag) added->type_name(std::string(placeholder_of(option.type)));
   if (!option.fallback.empty()) added->default_str(std::string(option.fallback));
   if (option.type == Type::list) added->take_all();
@@ -60,7 +60,7 @@ Status collect(const CLI::App& app, const std::vector<Option>& options, Argument
     if (values.empty() && !option.fallback.empty()) values.emplace_back(option.fallback);
     for (std::string& value : values) {
       if (value.ends_with(kVerbatim)) value.pop_back();
-      auto normal = normalize(option.type, value, now_us);
+      auto normal = normalize(option, value, now_us);
       if (!normal) return Error{Errc::invalid, name + ": " + normal.error().what};
       arguments[key].push_back(*std::move(normal));
     }

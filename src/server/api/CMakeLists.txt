@@ -33,6 +33,7 @@ queen_add_module(api
   routes/push.cc
   routes/queues.cc
   routes/redrives.cc
+  routes/retention.cc
   routes/streams.cc
   routes/system.cc
   routes/timers.cc

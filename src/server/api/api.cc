@@ -19,6 +19,7 @@ namespace queen::api {
   ROW(browse, "reads")               \
   ROW(configure, "queues")           \
   ROW(queue, "queues")               \
+  ROW(retention, "queues")           \
   ROW(control, "controls")           \
   ROW(erasure, "controls")           \
   ROW(dead_letter, "dead letters")   \

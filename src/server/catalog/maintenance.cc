@@ -4,6 +4,7 @@
 
 #include "catalog/lake.h"
 #include "query/state/state_reads.h"
+#include "sink/format/live_files.h"
 #include "sink/io/calls.h"
 
 namespace queen::catalog {
@@ -80,6 +81,87 @@ Task<Reply<LakeTablePolicy>> set_table_retention(Request& request, api::Body<Tab
       request, [seconds = in.retention_seconds](auto& policy, auto) { policy.retention_seconds = seconds; });
 }
 
+struct TableRetentionPreview {
+  std::uint32_t stored_seconds = 0;
+  std::uint64_t rows = 0, removes_rows = 0, removes_bytes = 0;
+  static constexpr std::array kFields{field("stored_seconds", "The table's present retention."),
+                                      field("removes_rows", "Those in the files that would expire now.")};
+};
+BOOST_DESCRIBE_STRUCT(TableRetentionPreview, (), (stored_seconds, rows, removes_rows, removes_bytes))
+
+Result<std::string> unconverted(const std::string& /*key*/, Bytes object, std::uint64_t /*bytes_max*/) {
+  return object;
+}
+
+// Returns the object at `key`, or nullopt if it is missing. Continues on an admin thread.
+Task<RequestResult<std::optional<Bytes>>> download_list(Request& request, std::string key,
+                                                        std::int64_t generation) {
+  auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
+  ObjectReader::Read read{nullptr, {std::move(key)}, generation, unconverted};
+  const auto objects = co_await std::move(*lake).download(std::move(read));
+  if (!objects) co_return objects.error();
+  if (const auto turn = co_await request.scan(); !turn) co_return turn.error();
+
+  const ObjectReader::Object& object = objects->front();
+  if (object) co_return std::optional<Bytes>(**object);
+  if (object.error().code == Errc::not_found) co_return std::optional<Bytes>();
+  co_return RequestError{ErrorCode::lake_unavailable, object.error().what};
+}
+
+// Returns the queue's commit pointer, and the retention of its table. The pointer's keys are
+// followed with the sink's credentials, so they must be the queue's own.
+RequestResult<std::pair<CommitPointer, std::uint32_t>> table_state(const Request& request) {
+  const auto lake = Lake::of(request);
+  if (!lake) return lake.error();
+  const std::string& queue = request.param("queue");
+  const auto found = lake->pointer(queue);
+  if (!found) return RequestError{ErrorCode::lake_unavailable, found.error().what};
+  const CommitPointer pointer = found->value_or(CommitPointer());
+
+  const sink::Committed& head = pointer.committed;
+  const std::string own = sink::manifest_key(lake->path(queue), head.k);
+  if ((head.k > 0 && !head.manifest.ends_with(own.substr(lake->settings().prefix.size()))) ||
+      (!head.inventory.empty() && !sink::is_data_key_of(own, head.inventory)))
+    return RequestError{ErrorCode::lake_unavailable, "the commit pointer is not of this queue"};
+
+  const auto row = lake->find(sink::table_policy_key(queue));
+  const auto policy = sink::parse_table_policy(row ? row->value : "{}").value_or(sink::TablePolicy());
+  return std::pair(pointer, policy.retention_seconds);
+}
+
+Task<Reply<TableRetentionPreview>> preview_table_retention(Request& request, api::Query<TableRetention> in) {
+  constexpr int kListObjectsMax = 1'000;
+  const auto state = table_state(request);
+  if (!state) co_return state.error();
+  const CommitPointer& pointer = state->first;
+  const std::int64_t cutoff_us = in.retention_seconds > 0
+                                     ? request.context->clock.wall_us() - in.retention_seconds * kSecondUs
+                                     : INT64_MIN;
+
+  TableRetentionPreview out{.stored_seconds = state->second};
+  sink::LiveFiles files(pointer.committed);
+  for (int objects = 0; !files.done(); ++objects) {
+    if (objects == kListObjectsMax)
+      co_return RequestError{ErrorCode::lake_unavailable,
+                             fmt::format("the list of the table's files has over {} parts; retry once "
+                                         "maintenance has caught up",
+                                         kListObjectsMax)};
+    const auto content = co_await download_list(request, files.next_key(), pointer.created_us);
+    if (!content) co_return content.error();
+    const auto page = files.read(*content);
+    if (!page) co_return RequestError{ErrorCode::lake_unavailable, to_valid_utf8(page.error().what)};
+
+    for (const sink::LiveFile& file : page->files) {
+      out.rows += file.object.records;
+      if (file.max_ts >= cutoff_us) continue;
+      out.removes_rows += file.object.records;
+      out.removes_bytes += file.object.bytes;
+    }
+  }
+  co_return out;
+}
+
 Task<Reply<LakeTablePolicy>> compact_table(Request& request) {
   return change_policy(request, [](auto& policy, auto now_us) { policy.compact_before = now_us; });
 }
@@ -146,6 +228,12 @@ std::vector<api::Route> maintenance_routes() {
           .example(R"({"retentionSeconds":31536000})", {})
           .responds(404, kNoSink)
           .responds(409, kOff),
+      route<preview_table_retention>(get, "/api/v1/lake/queues/:queue/retention", api::kRead,
+                                     api::in_path(api::Action::read), bounded)
+          .consistent()
+          .describe("previewLakeRetention", "Count what a table's retention would remove",
+                    "Nothing is changed.")
+          .responds(404, "The tenant has no sink."),
       route<compact_table>(post, "/api/v1/lake/queues/:queue/compact", api::kAdminister, kManagesQueue,
                            bounded)
           .consistent()

@@ -16,8 +16,8 @@ class ObjectReader::Download : public std::enable_shared_from_this<Download> {
   Download(std::shared_ptr<ObjectReader> reader, const Read& read, request::Deadlines& deadlines, Done done)
       : reader_(std::move(reader)),
         tenant_(read.lake->path("").tenant),
-        scope_(fmt::format("{} {} {} ", read.lake->settings().endpoint, read.lake->settings().bucket,
-                           read.generation)),
+        scope_(fmt::format("{} {} {} {} ", read.lake->settings().endpoint, read.lake->settings().bucket,
+                           read.generation, reinterpret_cast<std::uintptr_t>(read.convert))),
         convert_(read.convert),
         memory_bytes_max_(read.lake->read_bytes_max()),
         deadlines_(deadlines),

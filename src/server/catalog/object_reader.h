@@ -27,8 +27,8 @@ class ObjectReader : public std::enable_shared_from_this<ObjectReader> {
     std::vector<std::string> keys;
     // Keys that may have been written again must be read with another generation.
     std::int64_t generation = 0;
-    // Checks an object and reduces it to what is cached and returned. It must be the same for every read of
-    // a key, and runs on a thread of the S3 client. It may decompress up to `bytes_max`. Errors: corrupt.
+    // Checks an object and reduces it to what is cached and returned. Each function has its own entries in
+    // the cache. It runs on a thread of the S3 client. It may decompress up to `bytes_max`. Errors: corrupt.
     Result<std::string> (*convert)(const std::string& key, Bytes object, std::uint64_t bytes_max) = nullptr;
   };
   // Errors: not_found; corrupt (too large, or from `convert`).

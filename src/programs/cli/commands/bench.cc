@@ -93,10 +93,6 @@ class Bench {
 };
 
 Outcome run_bench(Invocation& in) {
-  if (in.integer("messages") == 0 || in.integer("partitions") == 0)
-    return {Exit::user, "--messages and --partitions must be at least 1"};
-  if (in.integer("size") < 2 || in.integer("size") > kBenchPayloadBytesMax)
-    return {Exit::user, "--size must be from 2 to 1048576"};
   const std::string queue = fmt::format("queenctl-bench-{:016x}", SystemRandom().next());
   auto settings = PushSettings::of(in, queue);
   if (!settings) return settings.error();
@@ -124,10 +120,12 @@ Outcome run_bench(Invocation& in) {
 Command bench_command() {
   return {.name = "bench",
           .summary = "Measure the rates of pushing and of consuming",
-          .options = {{"-n,--messages", Type::integer, "How many messages", "", "200000"},
-                      {"--size", Type::integer, "Bytes per payload", "", "256"},
-                      {"--partitions", Type::integer, "How many partitions", "", "16"},
-                      {"--batch", Type::integer, "Messages per request, 1 to 100000", "", "1000"},
+          .options = {Option{"-n,--messages", Type::integer, "How many messages", "", "200000"}.within(1),
+                      Option{"--size", Type::size, "Bytes per payload", "", "256"}.within(
+                          2, kBenchPayloadBytesMax),
+                      Option{"--partitions", Type::integer, "How many partitions", "", "16"}.within(1),
+                      Option{"--batch", Type::integer, "Messages per request", "", "1000"}.within(
+                          1, kBatchMessagesMax),
                       kConcurrencyOption},
           .examples = {"queenctl bench", "queenctl bench -n 1000000 --size 1024 --batch 100"},
           .run = run_bench,

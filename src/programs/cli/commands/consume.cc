@@ -21,7 +21,6 @@ Outcome check_pop_options(const Invocation& in) {
             "--from-mode and --since need --cg; without a group, a pop starts at the oldest message"};
   if (in.flag("ack") && in.flag("commit-on-delivery"))
     return {Exit::user, "give --ack or --commit-on-delivery, not both"};
-  if (in.integer("limit") == 0) return {Exit::user, "--limit must be at least 1"};
   return {};
 }
 
@@ -116,25 +115,26 @@ Command pop_command() {
   return {
       .name = "pop",
       .summary = "Lease messages and print them as JSON lines",
-      .options = {{"[QUEUE]", Type::text, "The queue"},
-                  {"--cg", Type::text, "The consumer group; queue mode if absent", "?consumerGroup"},
-                  {"--consumer", Type::text, "A name that is shown as the holder of the lease", "?consumer"},
-                  {"-p,--partition", Type::text, "Only this partition"},
-                  {"-n,--limit", Type::integer, "The most messages to take", "?batch", "1"},
-                  {"--max-partitions", Type::integer, "The most partitions to take them from", "?partitions"},
-                  {"--wait", Type::flag, "Wait for a message; --wait=false returns at once", "", "true"},
-                  {"--timeout", Type::duration, "The longest wait, up to 60s", "?timeout", "10s"},
-                  {"--lease", Type::seconds, "The lease, if not the queue's leaseTime", "?leaseSeconds"},
-                  {"--namespace", Type::text, "Pop from the queues with this label, without waiting",
-                   "?namespace"},
-                  {"--task", Type::text, "Pop from the queues with this label, without waiting", "?task"},
-                  {"--from-mode", Type::text, "Where a new group starts: new or all", "?subscriptionMode"},
-                  {"--since", Type::time, "The time at which a new group starts", "?subscriptionFrom"},
-                  {"--conflation", Type::flag, "Take only the newest message of each partition",
-                   "?conflation"},
-                  {"--ack", Type::flag, "Acknowledge the messages once they are written"},
-                  {"--commit-on-delivery", Type::flag, "Acknowledge them before they are sent",
-                   "?commitOnDelivery"}},
+      .options =
+          {{"[QUEUE]", Type::text, "The queue"},
+           {"--cg", Type::text, "The consumer group; queue mode if absent", "?consumerGroup"},
+           {"--consumer", Type::text, "A name that is shown as the holder of the lease", "?consumer"},
+           {"-p,--partition", Type::text, "Only this partition"},
+           Option{"-n,--limit", Type::integer, "The most messages to take", "?batch", "1"}.within(1),
+           Option{"--max-partitions", Type::integer, "The most partitions to take them from", "?partitions"}
+               .within(1),
+           {"--wait", Type::flag, "Wait for a message; --wait=false returns at once", "", "true"},
+           {"--timeout", Type::duration, "The longest wait, up to 60s", "?timeout", "10s"},
+           Option{"--lease", Type::seconds, "The lease, if not the queue's leaseTime", "?leaseSeconds"}
+               .within(0, INT32_MAX),
+           {"--namespace", Type::text, "Pop from the queues with this label, without waiting", "?namespace"},
+           {"--task", Type::text, "Pop from the queues with this label, without waiting", "?task"},
+           {"--from-mode", Type::text, "Where a new group starts: new or all", "?subscriptionMode"},
+           {"--since", Type::time, "The time at which a new group starts", "?subscriptionFrom"},
+           {"--conflation", Type::flag, "Take only the newest message of each partition", "?conflation"},
+           {"--ack", Type::flag, "Acknowledge the messages once they are written"},
+           {"--commit-on-delivery", Type::flag, "Acknowledge them before they are sent",
+            "?commitOnDelivery"}},
       .examples = {"queenctl pop orders --cg billing --from-mode all -n 10 --ack",
                    "queenctl pop orders -n 100 > taken && ./process taken && queenctl ack --batch taken"},
       .run = run_pop,
@@ -177,17 +177,19 @@ Group consume_commands() {
 Group lease_commands() {
   return {.name = "lease",
           .summary = "Manage the leases of popped messages",
-          .commands = {{.name = "extend",
-                        .summary = "Extend a lease",
-                        .options = {{"LEASE_ID", Type::text, "The leaseId of a popped message"},
-                                    {"--seconds", Type::seconds, "The new remaining time", "seconds"}},
-                        .examples = {"queenctl lease extend $lease --seconds 5m"},
-                        .run = calls({.method = "POST",
-                                      .path = "/api/v1/lease/{LEASE_ID}/extend",
-                                      .retry = Retry::idempotent,
-                                      .found = "renewed",
-                                      .done = "The lease ends at {.expiresAt}"}),
-                        .details = "The status is 4 if the lease has ended or never existed."}}};
+          .commands = {
+              {.name = "extend",
+               .summary = "Extend a lease",
+               .options = {{"LEASE_ID", Type::text, "The leaseId of a popped message"},
+                           Option{"--seconds", Type::seconds, "The new remaining time", "seconds"}.within(
+                               1, INT32_MAX)},
+               .examples = {"queenctl lease extend $lease --seconds 5m"},
+               .run = calls({.method = "POST",
+                             .path = "/api/v1/lease/{LEASE_ID}/extend",
+                             .retry = Retry::idempotent,
+                             .found = "renewed",
+                             .done = "The lease ends at {.expiresAt}"}),
+               .details = "The status is 4 if the lease has ended or never existed."}}};
 }
 
 }  // namespace queen::cli

@@ -4,6 +4,7 @@
 #include "cli/command_tree.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/invocation.h"
+#include "cli/framework/values.h"
 
 namespace queen::cli {
 namespace {
@@ -33,13 +34,17 @@ the rows of the table, one JSON value per line. `pop` and `tail` print JSON line
 
 JSON output keeps the bytes of a payload, except that `ndjson`, `pop` and `tail` replace a line break between tokens with a space. Control
 characters are shown as `\u001b` in text for people, and on a terminal in all output. A destructive command asks first on a terminal, and needs `--yes` elsewhere.
+One that deletes by age or size (`queue configure`, `lake retention`, `lake gc`) says how much would go and asks on a terminal, but needs no `--yes` in a script.
 
 ## Values
 
 | Placeholder | Forms |
 |---|---|
-| `DURATION` | `500ms`, `10s`, `5m`, `1h30m`, `7d`. An option that counts whole seconds also takes a plain number |
-| `TIME` | `2026-11-07T09:00:00Z`, `2026-11-07`, Unix seconds (at least 10 digits), `'5m ago'`, `now`, `beginning`. UTC unless it has an offset |
+| `N` | A whole number from 0, unless the option gives a range or takes a fraction |
+| `DURATION` | `500ms`, `10s`, `5m` or `5min`, `1h30m`, `7d`. An option that counts whole seconds also takes a plain number |
+| `AGE` | A duration after which data is deleted: `30s`, `5min`, `1h30m`, `180d`, or `0`. `30` and `6m` are refused, because they could mean days and months |
+| `SIZE` | Bytes, with or without `B`; `kB`, `MB`, `GB` and `TB` are powers of 1,000, and `KiB`, `MiB`, `GiB` and `TiB` of 1,024 |
+| `TIME` | `2026-11-07T09:00:00Z`, `2026-11-07T10:00:00+01:00`, Unix seconds from 2001 until a year from now, `'5m ago'`, `now`, `beginning`. A date, or a time without an offset, only if the local time zone is UTC |
 | None | `--name` or `--name=false` |
 
 An option that is not given and has no default here is not sent, so the server's default or the stored value applies.
@@ -64,11 +69,11 @@ std::string options_table(const std::vector<Option>& options) {
   std::string text = "| Option | Description |\n|---|---|\n";
   for (const Option& option : options) {
     if (option.positional()) {
-      text += fmt::format("| `{}` | {}", option.spelling, option.help);
+      text += fmt::format("| `{}` | {}", option.spelling, help_of(option));
     } else {
       const std::string_view value = placeholder_of(option.type);
-      text += fmt::format("| `{}{}{}` | {}{}", option.names(), value.empty() ? "" : " ", value, option.help,
-                          option.required() ? ". Required" : "");
+      text += fmt::format("| `{}{}{}` | {}{}", option.names(), value.empty() ? "" : " ", value,
+                          help_of(option), option.required() ? ". Required" : "");
     }
     text += option.fallback.empty() ? " |\n" : fmt::format(". Default: {} |\n", option.fallback);
   }

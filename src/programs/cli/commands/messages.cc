@@ -1,4 +1,5 @@
 // `queenctl messages` and `dlq`.
+#include "base/quoting.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/interrupt.h"
@@ -13,7 +14,8 @@ constexpr Option kPartitionIdArgument{"PARTITION_ID", Type::text, "The message's
 constexpr Option kTransactionIdArgument{"TRANSACTION_ID", Type::text, "The message's transactionId"};
 constexpr Option kPartitionFilter{"-p,--partition", Type::text, "Only partitions of this name", "?partition"};
 constexpr Option kGroupFilter{"--cg", Type::text, "Only this consumer group", "?consumerGroup"};
-constexpr Option kPageLimit{"-n,--limit", Type::integer, "The most rows, up to 1000", "?limit"};
+constexpr Option kPageLimit =
+    Option{"-n,--limit", Type::integer, "The most rows, up to 1000", "?limit"}.within(1);
 constexpr Option kPageOffset{"--offset", Type::integer, "Rows to skip", "?offset"};
 constexpr Option kDeadLetterArgument{"ID", Type::text, "The id that dlq list shows"};
 constexpr std::string_view kMessagePath = "/api/v1/messages/{PARTITION_ID}/{TRANSACTION_ID}";
@@ -41,7 +43,7 @@ Outcome describe_dead_letter(Invocation& in) {
 Expected<std::string> await_redrive(Invocation& in, std::string body) {
   constexpr std::int64_t kPollMs = 200, kFailuresMax = 50;
   const std::string id = JsonView(body)["id"].text();
-  const std::string goes_on = "the redrive continues; stop it with: queenctl dlq cancel " + id;
+  const std::string goes_on = "the redrive continues; stop it with: " + queenctl_line("dlq cancel", {id});
   catch_interrupts();
   Progress progress(in.out(), "Redriving", Unit::none);
   for (std::int64_t failures = 0; JsonView(body)["state"].text() == "running";) {
@@ -87,7 +89,8 @@ Command redrive_command() {
                   {"--from", Type::time, "Only failures from this time", "from"},
                   {"--to", Type::time, "Only failures until this time", "to"},
                   {"--id", Type::list, "Only this dead letter; may be repeated"},
-                  {"--rate", Type::integer, "Dead letters per second, up to 10000; 1000 if absent", "rate"},
+                  Option{"--rate", Type::integer, "Dead letters per second; 1000 if absent", "rate"}.within(
+                      1, 10'000),
                   {"--dry-run", Type::flag, "Only count the dead letters", "dryRun"},
                   {"--detach", Type::flag, "Do not wait for the end"}},
       .examples = {"queenctl dlq redrive orders",

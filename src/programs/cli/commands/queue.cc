@@ -15,26 +15,6 @@ namespace {
 
 constexpr std::string_view kQueuePath = "/api/v1/resources/queues/{QUEUE}";
 
-Command configure_command() {
-  std::vector<Option> options = {{"QUEUE", Type::text, "The queue", "queue"}};
-  options.insert(options.end(), queue_options().begin(), queue_options().end());
-  return {
-      .name = "configure",
-      .summary = "Create a queue or change its options",
-      .options = std::move(options),
-      .examples = {"queenctl queue configure orders --lease-time 30s --retry-limit 5",
-                   "queenctl queue configure orders --retention-enabled --retention 7d",
-                   "queenctl queue configure orders --retention-enabled=false",
-                   "queenctl queue configure webhooks --rate-limit 100/1s:10 --partition-rate-limit 1/1s"},
-      .run = calls({.method = "POST",
-                    .path = "/api/v1/configure",
-                    .retry = Retry::idempotent,
-                    .done = "Configured {QUEUE}"}),
-      .details =
-          "Options that are not given keep their values. A RATE is MESSAGES/PERIOD[:BURST], or 0 for no "
-          "limit."};
-}
-
 // A table leaves out the partitions, because their list would not fit on one line.
 Outcome describe_queue(Invocation& in) {
   const auto body = fetch_json(in, {.path = kQueuePath});
@@ -101,12 +81,23 @@ Outcome describe_partition(Invocation& in) {
 
 Type type_of(const machine::QueueOption& option) {
   using enum machine::QueueOption::Unit;
-  if (option.unit == seconds) return Type::seconds;
+  if (option.unit == seconds)
+    return option.category == machine::option_table::kRetention ? Type::age : Type::seconds;
+  if (option.name == "retentionBytes") return Type::size;
   if (option.unit == milliseconds) return Type::duration;
   if (option.unit == thousandths || (option.min < 0 && option.min != INT32_MIN)) return Type::number;
   if (option.is<store::RateLimit>()) return Type::rate;
   if (option.is<bool>()) return Type::flag;
   return option.is<std::int32_t>() || option.is<std::int64_t>() ? Type::integer : Type::text;
+}
+
+Option flag_of(const machine::QueueOption& option, std::string_view field) {
+  const Option flag{option.flag, type_of(option), option.help, field};
+  if (!option.is<std::int32_t>() && !option.is<std::int64_t>()) return flag;
+  if (option.unit == machine::QueueOption::Unit::thousandths)
+    return flag.within(option.min / store::QueueRow::kPermille, option.max / store::QueueRow::kPermille);
+  return flag.within(flag.type == Type::number ? option.min : std::max<std::int64_t>(option.min, 0),
+                     option.max);
 }
 
 }  // namespace
@@ -117,8 +108,7 @@ const std::vector<Option>& queue_options() {
     std::vector<Option> all;
     for (const machine::QueueOption& option : machine::kQueueOptions)
       if (!option.flag.empty())
-        all.push_back({option.flag, type_of(option), option.help,
-                       fields.emplace_back(fmt::format("options.{}", option.name))});
+        all.push_back(flag_of(option, fields.emplace_back(fmt::format("options.{}", option.name))));
     std::ranges::sort(all, {}, &Option::spelling);
     return all;
   }();
@@ -128,7 +118,7 @@ const std::vector<Option>& queue_options() {
 std::vector<Option> group_options() {
   std::vector<Option> all;
   for (const machine::QueueOption& option : machine::kGroupOptions)
-    all.push_back({option.flag, type_of(option), option.help, option.name});
+    all.push_back(flag_of(option, option.name));
   return all;
 }
 
@@ -209,7 +199,7 @@ Group partition_commands() {
           {.name = "list",
            .summary = "List partitions, those with most pending messages first",
            .options = {{"[QUEUE]", Type::text, "Only this queue", "?queue"},
-                       {"-n,--limit", Type::integer, "The most rows, up to 5000", "?limit"}},
+                       Option{"-n,--limit", Type::integer, "The most rows, up to 5000", "?limit"}.within(1)},
            .examples = {"queenctl partition list orders -n 20"},
            .run = calls({.path = "/api/v1/resources/partitions",
                          .view = {"partitions",

@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
+#include "base/quoting.h"
 #include "base/text.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
@@ -84,7 +85,7 @@ Outcome search_messages(Invocation& in) {
         {"TRANSACTION-ID", "transactionId"},
         {"STATUS", "status"},
         {.title = "DATA", .path = "decoded", .otherwise = "data"}}});
-  if (!result.cursor.empty()) in.out().note("To search the rest, add --cursor " + result.cursor);
+  if (!result.cursor.empty()) in.out().note("To search the rest, add --cursor " + quote_shell(result.cursor));
   if (!outcome.ok()) return outcome;
   if (result.unreadable > 0)
     return {Exit::server,
@@ -99,24 +100,26 @@ Outcome search_messages(Invocation& in) {
 }  // namespace
 
 Command search_command() {
-  return {.name = "search",
-          .summary = "Find the messages of a queue by id, key, header or payload field",
-          .options = {kQueueArgument,
-                      {"--id", Type::text, "The transactionId, or the message's id", "?id"},
-                      {"--key", Type::text, "The key", "?key"},
-                      {"--header", Type::text, "NAME=VALUE, or NAME for any value"},
-                      {"--field", Type::text, "POINTER=VALUE, or a JSON pointer alone for any value"},
-                      {"-p,--partition", Type::text, "Only this partition", "?partition"},
-                      {"--from", Type::time, "Only messages stored from this time", "?from"},
-                      {"--to", Type::time, "Only messages stored before this time", "?to"},
-                      {"-n,--limit", Type::integer, "Stop after this many matches; 100 if absent"},
-                      {"--cursor", Type::text, "Continue a search that stopped here"}},
-          .examples = {"queenctl messages search orders --id order-17",
-                       "queenctl messages search orders --field /customer/id=42 --from '1d ago'"},
-          .run = search_messages,
-          .details =
-              "All given conditions must match. It reads every message in the time range, partition by "
-              "partition."};
+  return {
+      .name = "search",
+      .summary = "Find the messages of a queue by id, key, header or payload field",
+      .options = {kQueueArgument,
+                  {"--id", Type::text, "The transactionId, or the message's id", "?id"},
+                  {"--key", Type::text, "The key", "?key"},
+                  {"--header", Type::text, "NAME=VALUE, or NAME for any value"},
+                  {"--field", Type::text, "POINTER=VALUE, or a JSON pointer alone for any value"},
+                  {"-p,--partition", Type::text, "Only this partition", "?partition"},
+                  {"--from", Type::time, "Only messages stored from this time", "?from"},
+                  {"--to", Type::time, "Only messages stored before this time", "?to"},
+                  Option{"-n,--limit", Type::integer, "Stop after this many matches; 100 if absent"}.within(
+                      1),
+                  {"--cursor", Type::text, "Continue a search that stopped here"}},
+      .examples = {"queenctl messages search orders --id order-17",
+                   "queenctl messages search orders --field /customer/id=42 --from '1d ago'"},
+      .run = search_messages,
+      .details =
+          "All given conditions must match. It reads every message in the time range, partition by "
+          "partition."};
 }
 
 }  // namespace queen::cli

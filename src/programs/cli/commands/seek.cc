@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <boost/algorithm/string/replace.hpp>
+
 #include "base/clock.h"
 #include "base/text.h"
 #include "cli/framework/api_call.h"
@@ -36,9 +38,14 @@ std::function<Outcome(Invocation&)> seeks(std::string_view path, std::string_vie
     const auto time_us = parse_time(to, SystemClock().wall_us());
     if (!time_us) return {Exit::user, "--to: " + time_us.error().what};
     if (Outcome exists = check_group_exists(in); !exists.ok()) return exists;
+
+    // The question shows how the time was understood.
+    std::string asked(question);
+    if (to != "now" && to != "beginning")
+      boost::replace_first(asked, "{to}", fmt::format("{{to}} ({})", iso_micros(*time_us)));
     const ApiCall call{.method = "POST",
                        .path = path,
-                       .confirm = question,
+                       .confirm = asked,
                        .done = "Moved {.consumerGroup} in {.partitionsUpdated} partitions of {.queueName}"};
     return run_call(in, call, [&](Request& request) {
       if (by_offset) return;

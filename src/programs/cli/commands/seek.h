@@ -10,7 +10,7 @@ namespace queen::cli {
 
 inline constexpr Option kSeekGroupOption{"--cg!", Type::text, "The consumer group"};
 inline constexpr Option kSeekToOption{"--to!", Type::text,
-                                      "now, beginning, '5m ago', RFC 3339, a date or Unix seconds"};
+                                      "now, beginning, '5m ago', RFC 3339 with an offset, or Unix seconds"};
 inline constexpr Option kSeekCreateOption{"--create", Type::flag,
                                           "Create the group if it does not consume the queue yet"};
 

@@ -138,7 +138,8 @@ Command set_bucket_command() {
                   {"--format", Type::text, "jsonl or parquet", "format"},
                   {"--start", Type::text, "new, earliest or latest", "start"},
                   {"--align", Type::text, "hour, day or none", "align"},
-                  {"--max-window", Type::duration, "The longest window", "maxWindowMs"},
+                  Option{"--max-window", Type::duration, "The longest window", "maxWindowMs"}.within(
+                      100, 86'400'000),
                   {"--registry-url", Type::text, "A schema registry to decode values with; needs parquet",
                    "registryUrl"},
                   {"--registry-user", Type::text, "The user or API key of the registry", "registryUser"},
@@ -221,7 +222,8 @@ std::vector<Command> key_policy_commands() {
       {.name = "mint-token",
        .summary = "Mint a client token; --token must be an API key that has grants",
        .options = {{"SUB", Type::text, "The client's subject", "sub"},
-                   {"--ttl", Type::seconds, "How long it is valid; by default an hour", "ttlSeconds"},
+                   Option{"--ttl", Type::seconds, "How long it is valid; by default an hour", "ttlSeconds"}
+                       .within(1, 2'592'000),
                    {"--allow", Type::json, "Grants that narrow those of the key", "allow"}},
        .examples = {"queenctl tenant mint-token dev-1 --ttl 24h"},
        .run = calls({.method = "POST", .path = "/api/v1/tokens", .retry = Retry::idempotent})},

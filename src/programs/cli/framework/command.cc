@@ -44,6 +44,10 @@ std::string_view placeholder_of(Type type) {
     case Type::duration:
     case Type::seconds:
       return "DURATION";
+    case Type::age:
+      return "AGE";
+    case Type::size:
+      return "SIZE";
     case Type::time:
       return "TIME";
     case Type::json:

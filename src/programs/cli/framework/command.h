@@ -16,10 +16,12 @@ class Invocation;
 // Values are validated before the command runs.
 enum class Type : std::uint8_t {
   text,
-  integer,   // 0 to 2^63 - 1
+  integer,
   flag,      // `--name` or `--name=false`
   duration,  // `500ms`, `10s`, `5m`, `2h`, `7d`; read in milliseconds with Invocation::integer()
   seconds,   // a duration or a plain number; read in seconds
+  age,       // a duration after which data is deleted, so its unit must be beyond doubt; read in seconds
+  size,      // `4096`, `500MB`, `2GiB`; read in bytes
   time,      // see parse_time(); read as RFC 3339 with Invocation::text()
   json,
   number,  // may be negative or a fraction
@@ -35,6 +37,15 @@ struct Option {
   std::string_view help = {};
   std::string_view field = {};     // the name in the request; see cli/framework/api_call.h
   std::string_view fallback = {};  // the value if the option is not given
+  // The range of a number, in the unit in which its type is read. The check, --help and the reference use it.
+  std::int64_t min = 0, max = INT64_MAX;
+
+  constexpr Option within(std::int64_t low, std::int64_t high = INT64_MAX) const {
+    Option bounded = *this;
+    bounded.min = low;
+    bounded.max = high;
+    return bounded;
+  }
 
   // The name by which Invocation finds the value: `name`, `ARGUMENT` or `OPTIONAL_ARGUMENT`.
   std::string_view key() const;

@@ -46,9 +46,13 @@ bool name_different_servers(const ContextValues& first, const ContextValues& sec
          one->second != other->second + "/";
 }
 
+bool has_terminal() {
+  return isatty(STDIN_FILENO) != 0 && isatty(STDERR_FILENO) != 0;
+}
+
 // Returns the line that the user types, in lower case, or nullopt if there is no terminal.
 std::optional<std::string> ask_on_terminal(std::string_view prompt) {
-  if (isatty(STDIN_FILENO) == 0 || isatty(STDERR_FILENO) == 0) return std::nullopt;
+  if (!has_terminal()) return std::nullopt;
   std::fputs(printable(prompt).c_str(), stderr);
   std::array<char, 2048> typed{};
   const bool read = std::fgets(typed.data(), typed.size(), stdin) != nullptr;
@@ -155,6 +159,16 @@ Outcome Invocation::confirm(std::string_view action) const {
   if (!reply)
     return {Exit::user, fmt::format("{}? There is no terminal to ask on; pass --yes to confirm", action)};
   return reply == "y" || reply == "yes" ? Outcome() : Outcome(Exit::user, "cancelled; nothing was changed");
+}
+
+bool Invocation::asks() const {
+  return !flag("yes") && has_terminal();
+}
+
+Outcome Invocation::confirm_removal(std::string_view amount, std::string_view action) const {
+  if (asks()) return confirm(fmt::format("{}. {}", amount, action));
+  output_.note(amount);
+  return {};
 }
 
 std::optional<std::string> environment_variable(std::string_view name) {

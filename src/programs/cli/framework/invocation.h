@@ -50,6 +50,11 @@ class Invocation {
   Outcome confirm(std::string_view action) const;
   // The same for an action that loses data, where the user has to type `expected`. Spaces do not count.
   Outcome confirm_by_typing(std::string_view prompt, std::string_view expected) const;
+  // Whether there is a terminal to ask on, and --yes was not given.
+  bool asks() const;
+  // For a limit that deletes by age or size. Says `amount` ("This removes 3 of 5 rows now"), and confirms
+  // `action` if asks(). A script is not asked, because the types of such limits accept nothing ambiguous.
+  Outcome confirm_removal(std::string_view amount, std::string_view action) const;
 
   Output& out() { return output_; }
   const Command& command() const { return command_; }

@@ -3,8 +3,10 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "base/time_units.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/progress.h"
+#include "cli/framework/values.h"
 #include "cli/lake/broker_log.h"
 #include "cli/lake/connection.h"
 #include "cli/lake/restore/restore.h"
@@ -48,10 +50,8 @@ Result<LakeTimeRange> parse_range(const Invocation& in) {
   const auto read = [&in](std::string_view option, std::int64_t& into) -> Status {
     const std::string text = in.text(option).value_or("");
     if (text.empty()) return {};
-    const auto us = parse_iso_micros(text);
-    if (!us)
-      return Error{Errc::invalid,
-                   fmt::format("--{} {} is not a timestamp such as 2026-11-07T09:00:00Z", option, text)};
+    const auto us = parse_timestamp(text);
+    if (!us) return Error{Errc::invalid, fmt::format("--{}: {}", option, us.error().what)};
     into = *us;
     return {};
   };
@@ -122,33 +122,52 @@ Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const Lak
   return {};
 }
 
+struct UnreferencedTotals {
+  std::uint64_t files = 0, bytes = 0;
+
+  std::string text() const {
+    return fmt::format("{} unreferenced files ({})", files, human_bytes(static_cast<double>(bytes)));
+  }
+};
+
 Outcome run_lake_gc(Invocation& in, const LakeSettings& settings, const LakeTimeRange&) {
   LakeConnection lake(settings);
   auto bucket = LakeBucket::open(*lake.store, settings.path);
   if (!bucket) return lake_failure(bucket.error());
-  const std::int64_t now_us = lake.clock.wall_us();
-  const std::int64_t grace_us = std::min(in.integer("grace").value_or(0), now_us / 1000) * 1000;
-  std::optional<Progress> bar(std::in_place, in.out(), "gc", Unit::none);
-  std::uint64_t files = 0, total_bytes = 0;
-  const auto collect = [&](const std::string& key, std::uint64_t bytes) -> Status {
-    if (in.flag("delete")) {
-      const auto removed =
-          wait_for<s3::RemoveDone>([&](auto done) { lake.store->remove(key, std::move(done)); });
-      if (!removed.ok()) return Error{Errc::unavailable, removed.error->message};
-    }
-    total_bytes += bytes;
-    bar->update(++files, std::nullopt);
-    return {};
+  const std::int64_t cutoff_us =
+      std::max<std::int64_t>(0, lake.clock.wall_us() - *in.integer("grace") * kSecondUs);
+
+  const auto search = [&](bool deletes) -> Result<UnreferencedTotals> {
+    Progress bar(in.out(), "gc", Unit::none);
+    UnreferencedTotals totals;
+    const auto collect = [&](const std::string& key, std::uint64_t bytes) -> Status {
+      if (deletes) {
+        const auto removed =
+            wait_for<s3::RemoveDone>([&](auto done) { lake.store->remove(key, std::move(done)); });
+        if (!removed.ok()) return Error{Errc::unavailable, removed.error->message};
+      }
+      totals.bytes += bytes;
+      bar.update(++totals.files, std::nullopt);
+      return {};
+    };
+    const Status found = find_unreferenced({*bucket, settings.client.bucket}, cutoff_us, collect);
+    if (!found) return found.error();
+    return totals;
   };
-  const Status found = find_unreferenced({*bucket, settings.client.bucket}, now_us - grace_us, collect);
-  bar.reset();
-  if (!found) return lake_failure(found.error());
+
   const bool dry_run = !in.flag("delete");
-  const std::string amount =
-      fmt::format("{} unreferenced files ({})", files, human_bytes(static_cast<double>(total_bytes)));
+  auto totals = search(!dry_run && !in.asks());
+  if (totals && totals->files > 0 && !dry_run && in.asks()) {
+    if (const Outcome confirmed = in.confirm("Delete " + totals->text()); !confirmed.ok())
+      return {Exit::unusable, confirmed.message};
+    totals = search(true);
+  }
+  if (!totals) return lake_failure(totals.error());
+
   JsonObject json;
-  json.add("dryRun", dry_run).add("files", files).add("bytes", total_bytes);
-  const std::string text = dry_run ? "Found " + amount + "; --delete removes them" : "Deleted " + amount;
+  json.add("dryRun", dry_run).add("files", totals->files).add("bytes", totals->bytes);
+  const std::string text =
+      dry_run ? "Found " + totals->text() + "; --delete removes them" : "Deleted " + totals->text();
   in.wants_json() ? in.out().data(json.str()) : in.out().line(text);
   return {};
 }
@@ -168,8 +187,8 @@ Command lake_restore_command() {
           .options = lake_options(
               {{"--into", Type::text, "The queue to push to, if not QUEUE; it is created if necessary"},
                {"--into-tenant", Type::text, "The tenant to push to, if not that of --tenant or the context"},
-               {"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
-               {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
+               {"--from", Type::text, "Only records with a timestamp at or after this time (RFC 3339)"},
+               {"--to", Type::text, "Only records with a timestamp before this time (RFC 3339)"},
                {"--skip-duplicates", Type::flag,
                 "Leave out and count records whose transaction id the queue has, instead of stopping"},
                {"--allow-duplicate-rows", Type::flag,
@@ -180,7 +199,7 @@ Command lake_restore_command() {
                {"--dry-run", Type::flag, "Read and check the objects, but write nothing"},
                {"--json", Type::flag, "One JSON document instead of text"}}),
           .examples = {"queenctl lake restore orders",
-                       "queenctl lake restore orders --into replay --from 2026-11-07 --to 2026-11-08"},
+                       "queenctl lake restore orders --into replay --from 2026-11-07T09:00:00Z"},
           .run = with_lake(run_lake_restore),
           .details = kLakeRestoreDetails};
 }
@@ -190,8 +209,9 @@ Command lake_gc_command() {
           .summary = "Find or delete the files of a table that are no longer referenced",
           .options = lake_options(
               {{"--delete", Type::flag, "Delete the files; without it they are only counted"},
-               {"--grace", Type::duration,
-                "Keep what was referenced this recently; must exceed the longest query", "", "24h"},
+               {"--grace", Type::age, "Keep what was referenced this recently; must exceed the longest query",
+                "", "24h"},
+               kYesOption,
                {"--json", Type::flag, "One JSON document instead of text"}}),
           .examples = {"queenctl lake gc orders --grace 6h --delete"},
           .run = with_lake(run_lake_gc),
@@ -206,7 +226,7 @@ std::vector<Command> lake_file_commands() {
        .options = lake_options(
            {{"--url", Type::text,
              "Also compare with the log of the broker at http(s)://host[:port], using QUEEN_TOKEN"},
-            {"--from", Type::text, "Only objects that may have a record at or after this time (ISO, UTC)"},
+            {"--from", Type::text, "Only objects that may have a record at or after this time (RFC 3339)"},
             {"--sink", Type::text, "The name of the sink (QUEEN_S3_SINK, else default)"},
             {"--align", Type::text,
              "Expected alignment: hour, day or none (QUEEN_S3_ALIGN); default: accept any"},
@@ -217,17 +237,17 @@ std::vector<Command> lake_file_commands() {
       {.name = "ls",
        .summary = "List windows, one line each",
        .options = lake_options(
-           {{"--from", Type::text, "Only windows that cover a time at or after this one (ISO, UTC)"},
-            {"--to", Type::text, "Only windows that cover a time before this one (ISO, UTC)"},
+           {{"--from", Type::text, "Only windows that cover a time at or after this one (RFC 3339)"},
+            {"--to", Type::text, "Only windows that cover a time before this one (RFC 3339)"},
             {"--json", Type::flag, "One JSON object per line"}}),
-       .examples = {"queenctl lake ls orders --from 2026-11-07"},
+       .examples = {"queenctl lake ls orders --from 2026-11-07T09:00:00Z"},
        .run = with_lake(run_lake_show),
        .details = kLakeDetails},
       {.name = "cat",
        .summary = "Print records as JSON lines, whatever the format of the objects",
        .options = lake_options(
-           {{"--from", Type::text, "Only records with a timestamp at or after this time (ISO, UTC)"},
-            {"--to", Type::text, "Only records with a timestamp before this time (ISO, UTC)"},
+           {{"--from", Type::text, "Only records with a timestamp at or after this time (RFC 3339)"},
+            {"--to", Type::text, "Only records with a timestamp before this time (RFC 3339)"},
             {"--partition", Type::text, "Only records of this partition"}}),
        .examples = {"queenctl lake cat orders --partition cust-7"},
        .run = with_lake(run_lake_show),

@@ -309,9 +309,9 @@ std::vector<Command> lake_sink_commands() {
            .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
           {.name = "windows",
            .summary = "List a queue's committed windows, the newest first",
-           .options = {kQueueArgument,
-                       {"-n,--limit", Type::integer, "The most rows, up to 200", "?limit"},
-                       {"--before", Type::integer, "Only windows with a lower number", "?before"}},
+           .options =
+               {kQueueArgument, Option{"-n,--limit", Type::integer, "The most rows", "?limit"}.within(1, 200),
+                Option{"--before", Type::integer, "Only windows with a lower number", "?before"}.within(1)},
            .examples = {"queenctl lake windows orders -n 10"},
            .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
                          .view = {"windows",

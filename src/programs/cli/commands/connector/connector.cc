@@ -8,6 +8,7 @@
 #include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
+#include "machine/model/topic.h"
 
 namespace queen::cli {
 namespace {
@@ -187,7 +188,9 @@ Command connector_source_command() {
            {"--table", Type::list, "TABLE or TABLE=QUEUE: push its rows, and then every change"},
            {"--outbox", Type::list, "TABLE or TABLE=QUEUE: push each inserted row as a plain message"},
            {"--queue", Type::text, "The queue of the tables that name none; by default the table's name"},
-           {"--hash", Type::integer, "Spread a table over this many partitions, instead of one for each row"},
+           Option{"--hash", Type::integer,
+                  "Spread a table over this many partitions, instead of one for each row"}
+               .within(1, machine::kTopicPartitionsMax),
            {"--partition-by", Type::text, "key (the default), single, or columns separated by commas"},
            {"--snapshot", Type::text, "initial (the default) copies the existing rows; never does not"}}),
       .examples = {"queenctl connector source shop postgres://queen@db/shop --table orders --hash 16 --wait",
@@ -210,7 +213,7 @@ Command connector_sink_command() {
                 "The columns that identify a row, separated by commas; by default the primary key"},
                {"--statement", Type::text, "Instead of --table and --mode: SQL to run for each message"},
                {"--param", Type::list, "The value of $1, $2 and so on, such as $.total or @partition"},
-               {"--workers", Type::integer, "How many connections write at once"}}),
+               Option{"--workers", Type::integer, "How many connections write at once"}.within(1, 16)}),
           .examples = {"queenctl connector sink copy postgres://queen@db/reports --queue orders --table "
                        "orders --mode cdc"},
           .run = [](Invocation& in) { return create_connector(in, sink_from_options(in)); },

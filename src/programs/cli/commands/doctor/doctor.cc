@@ -68,7 +68,8 @@ Outcome run_checks(Invocation& in) {
 
 Command doctor_command() {
   std::vector<Option> options = bucket_options();
-  options.push_back({"--lag", Type::seconds, "Report a backlog from this age; 5m if absent"});
+  options.push_back(
+      Option{"--lag", Type::seconds, "Report a backlog from this age; 5m if absent"}.within(0, INT32_MAX));
   return {.name = "doctor",
           .summary = "Check a node, its peers, queues and bucket, and say what to change",
           .options = std::move(options),

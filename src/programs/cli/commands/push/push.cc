@@ -1,5 +1,6 @@
 // `queenctl push`.
 #include "base/clock.h"
+#include "base/quoting.h"
 #include "base/time_units.h"
 #include "cli/commands/groups.h"
 #include "cli/commands/push/pusher.h"
@@ -114,7 +115,7 @@ std::string how_to_continue(const PushSettings& settings, const RecordOptions& o
     return "The queue does not deduplicate, so check what it has stored before you push more";
   return "To continue without duplicates, repeat the command within the queue's dedupWindowSeconds with "
          "--transaction-id " +
-         options.transaction_id;
+         quote_shell(options.transaction_id);
 }
 
 Outcome run_push(Invocation& in) {
@@ -172,8 +173,9 @@ Command push_command() {
                   {"--binary", Type::flag, "Push the whole input as one binary value"},
                   {"--wrapped", Type::flag,
                    "Lines are objects with data and the other fields that tail and pop print"},
-                  {"--batch", Type::integer,
-                   "Messages per request, 1 to 100000; if absent, up to 10000 as the server allows"},
+                  Option{"--batch", Type::integer,
+                         "Messages per request; if absent, up to 10000 as the server allows"}
+                      .within(1, kBatchMessagesMax),
                   kConcurrencyOption,
                   {"--dry-run", Type::flag, "Check the input and push nothing"}},
       .examples = {R"(queenctl push orders --partition cust-7 --data '{"total":12.50}')",

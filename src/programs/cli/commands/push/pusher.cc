@@ -7,7 +7,6 @@ namespace queen::cli {
 namespace {
 
 constexpr std::size_t kBatchBytesMax = 1 << 20;  // exceeded only by the last message of a batch
-constexpr std::int64_t kBatchMessagesMax = 100'000, kConnectionsMax = 64;
 // The product of the two is the default of QUEEN_PROXY_MAX_BATCH_ITEMS.
 constexpr std::size_t kDefaultBatchMessages = 1000, kCombinedBatchesMax = 10;
 constexpr std::size_t kCombinedBytesMax = 4 << 20;
@@ -17,9 +16,6 @@ constexpr std::size_t kCombinedBytesMax = 4 << 20;
 Expected<PushSettings> PushSettings::of(const Invocation& in, std::string queue) {
   const std::int64_t batch = in.integer("batch").value_or(kDefaultBatchMessages),
                      connections = in.integer("concurrency").value_or(0);
-  if (batch < 1 || batch > kBatchMessagesMax) return Outcome(Exit::user, "--batch must be from 1 to 100000");
-  if (connections < 1 || connections > kConnectionsMax)
-    return Outcome(Exit::user, "--concurrency must be from 1 to 64");
   if (queue.size() > UINT16_MAX) return Outcome(Exit::user, "the queue name exceeds 65535 bytes");
   auto endpoint = in.endpoint();
   if (!endpoint) return endpoint.error();

@@ -16,8 +16,9 @@
 
 namespace queen::cli {
 
-inline constexpr Option kConcurrencyOption{"--concurrency", Type::integer, "Requests in flight, 1 to 64", "",
-                                           "8"};
+inline constexpr std::int64_t kBatchMessagesMax = 100'000;
+inline constexpr Option kConcurrencyOption =
+    Option{"--concurrency", Type::integer, "Requests in flight", "", "8"}.within(1, 64);
 
 struct PushSettings {
   Endpoint endpoint;
