@@ -16,8 +16,8 @@ OffsetReads::Committed OffsetReads::committed(std::string_view group, std::strin
 std::optional<store::GroupKind> OffsetReads::kind(std::string_view group, std::string_view topic) const {
   const auto view = store_.read();
   const store::Group* found = store::group_of(view, tenant_, topic, group);
-  if (found == nullptr) return std::nullopt;
-  return found->row ? found->row->kind : store::GroupKind::queen;
+  if (found == nullptr || !found->row) return std::nullopt;
+  return found->row->kind;
 }
 
 OffsetReads::DeliveryOptions OffsetReads::delivery_options(std::string_view topic) const {

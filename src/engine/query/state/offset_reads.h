@@ -19,8 +19,8 @@ class OffsetReads {
     std::string metadata{};
   };
   Committed committed(std::string_view group, std::string_view topic, std::int32_t partition) const;
-  // Returns whether the group is a native, Kafka or share group, or nullopt if it has neither a registration
-  // nor a cursor on the topic.
+  // Returns whether the group is a native, Kafka or share group, or nullopt if it is not registered on
+  // the topic.
   std::optional<store::GroupKind> kind(std::string_view group, std::string_view topic) const;
   struct DeliveryOptions {
     std::int32_t lease_seconds = 1;  // the queue's option leaseTime, raised to at least 1

@@ -28,7 +28,7 @@ void delete_cursor(Cycle& cycle, Pid pid, const store::CursorRow& cursor, const 
 // topic's retention.
 void unregister_if_unused(Cycle& cycle, const Command& command, const Position& position) {
   const store::Group* group = store::group_of(cycle.view, command.tenant, position.queue, position.group);
-  if (group != nullptr && cycle.view.cursor_count(group->id) == 0)
+  if (group != nullptr && group->row && cycle.view.cursor_count(group->id) == 0)
     cycle.emit(GroupDelete{command.tenant, position.queue, position.group});
 }
 
@@ -53,10 +53,12 @@ std::uint64_t position_bytes(const Position& position) {
          position.metadata.size();
 }
 
+// Only a registration decides a group's kind. A pop of one partition leaves a cursor and no registration, and
+// its caller may have no grant on the other partitions.
 std::optional<RequestError> check_kafka_group(const View& view, std::string_view tenant,
                                               std::string_view queue, std::string_view group) {
   const store::Group* found = store::group_of(view, tenant, queue, group);
-  if (group == kQueueMode || (found != nullptr && !found->commits_offsets()))
+  if (group == kQueueMode || (found != nullptr && found->row && !found->commits_offsets()))
     return RequestError{
         ErrorCode::conflict,
         fmt::format("group {} leases the messages of {}, so a Kafka consumer group cannot commit "
