@@ -100,14 +100,18 @@ struct TenantPurgeCommand {
   using Outcome = struct TenantPurgeOutcome;
   static constexpr StopsAt kStopsAt = StopsAt::slice;
   static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
+  static constexpr std::size_t kOriginalFields = 1;
   bool dry_run = false;  // only report whether the tenant has rows
+  // The access rules stay and do not count as rows. Without them, a blocked subject would have its role
+  // again.
+  bool keeps_rules = false;
 
   void check(CommandRules&) const {}
   std::uint64_t estimated_bytes() const { return kDeletionStepBytes; }
   bool grows() const { return false; }
   bool advance(const Outcome& last) const;
 };
-BOOST_DESCRIBE_STRUCT(TenantPurgeCommand, (), (dry_run))
+BOOST_DESCRIBE_STRUCT(TenantPurgeCommand, (), (dry_run, keeps_rules))
 
 struct TenantPurgeOutcome {
   static constexpr std::size_t kOutcomeId = 26;

@@ -6,6 +6,7 @@
 #include "broker/proxy_tenant.h"
 #include "crypto/envelope.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/row_lookup.h"
 
 namespace queen::api::system_routes {
 namespace {
@@ -240,12 +241,13 @@ struct PurgeTarget {
 };
 BOOST_DESCRIBE_STRUCT(PurgeTarget, (), (tenant))
 struct PurgeQuery : PurgeTarget {
-  bool dry_run = false, connectors_only = false;
+  bool dry_run = false, connectors_only = false, with_rules = false;
   static constexpr std::array kFields{
       field("dry_run", "Only report whether the tenant has data."),
-      field("connectors_only", "Remove the tenant's PostgreSQL connectors, and keep its other data.")};
+      field("connectors_only", "Remove the tenant's PostgreSQL connectors, and keep its other data."),
+      field("with_rules", "Also remove its access rules, so that every subject has its whole role again.")};
 };
-BOOST_DESCRIBE_STRUCT(PurgeQuery, (PurgeTarget), (dry_run, connectors_only))
+BOOST_DESCRIBE_STRUCT(PurgeQuery, (PurgeTarget), (dry_run, connectors_only, with_rules))
 struct TenantPurged {
   bool success;
   std::string_view tenant;
@@ -261,8 +263,12 @@ struct TenantPurged {
 BOOST_DESCRIBE_STRUCT(TenantPurged, (), (success, tenant, partitions_deleted, found, done, slots_left))
 
 // Removes the tenant's queues and rows, and its ephemeral messages on all nodes.
-Task<RequestResult<TenantPurged>> purge_data(Request& request, bool dry_run) {
-  const auto rows = co_await request.submit(machine::TenantPurgeCommand{dry_run});
+Task<RequestResult<TenantPurged>> purge_data(Request& request, const PurgeQuery& in) {
+  const bool dry_run = in.dry_run;
+  const auto version = static_cast<std::uint32_t>(
+      machine::detail::data_version(request.broker().queries().state().rows().read()));
+  const bool keeps_rules = !in.with_rules && machine::upgrade_complete(version);
+  const auto rows = co_await request.submit(machine::TenantPurgeCommand{dry_run, keeps_rules});
   if (!rows) co_return rows.error();
   request.context->limiter.invalidate_cache();
 
@@ -300,7 +306,7 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   if (const std::size_t group = request.group_of(tenant); !request.move_to(group))
     co_return co_await relay_copy(request, group);
   if (in.dry_run) {
-    const auto counted = co_await purge_data(request, /*dry_run=*/true);
+    const auto counted = co_await purge_data(request, in);
     if (!counted) co_return counted.error();
     co_return *counted;
   }
@@ -321,7 +327,7 @@ Task<Reply<TenantPurged>> purge_tenant(Request& request, Query<PurgeQuery> in) {
   if (!connectors->slots_left.empty()) out.slots_left = std::move(connectors->slots_left);
   if (in.connectors_only || out.slots_left) co_return out;
 
-  auto purged = co_await purge_data(request, /*dry_run=*/false);
+  auto purged = co_await purge_data(request, in);
   if (!purged) co_return purged.error();
   purged->found = purged->found || connectors->found;
   co_return *purged;

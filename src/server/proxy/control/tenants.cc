@@ -6,8 +6,9 @@
 namespace queen::proxy {
 namespace {
 
-constexpr const char* kPurgeTarget = "/api/v1/resources/tenant";
-constexpr const char* kDryRunTarget = "/api/v1/resources/tenant?dryRun=true";
+// The tenant can never become active again, so its rules go too.
+constexpr const char* kPurgeTarget = "/api/v1/resources/tenant?withRules=true";
+constexpr const char* kDryRunTarget = "/api/v1/resources/tenant?withRules=true&dryRun=true";
 constexpr const char* kConnectorsTarget = "/api/v1/resources/tenant?connectorsOnly=true";
 
 using SlotsLeft = wire::Omitted<std::vector<api::SlotLeft>>;
