@@ -12,6 +12,8 @@ queen_add_module(auth
   keys.cc
   oidc.cc
   settings.cc
+  subject.cc
+  token_signer.cc
   token_verifier.cc)
 target_link_libraries(queen_auth
   PUBLIC queen_base queen_config queen_http queen_wire

@@ -68,10 +68,11 @@ class BrokerGuard {
     const std::string_view token = bearer_credential(head.headers);
     if (token.empty()) return reject_with_challenge(401, "Authentication required", "Bearer");
     const auto verified = parts_.verifier->verify(token, head.headers.long_credential());
-    if (!verified && verified.error().code == Errc::not_found && !retried)
-      return {.wait = [jwks = &parts_.verifier->keys_for(token)](UniqueFunction<void()> retry) {
-        jwks->refresh(std::move(retry));
-      }};
+    if (!verified && verified.error().code == Errc::not_found) {
+      Jwks* keys = &parts_.verifier->keys_for(token);
+      if (!retried) return {.wait = std::bind_front(&Jwks::refresh, keys)};
+      if (keys->is_unavailable()) return reject_with_error({ErrorCode::unavailable, kKeysUnavailable});
+    }
     if (!verified)
       return reject_with_challenge(401, verified.error().what, R"(Bearer error="invalid_token")");
     head.principal = *verified;

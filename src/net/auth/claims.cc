@@ -7,6 +7,7 @@
 
 #include "auth/json_fields.h"
 #include "auth/oidc.h"
+#include "auth/subject.h"
 #include "base/ids.h"
 #include "base/time_units.h"
 
@@ -41,6 +42,10 @@ Status check_issuer_and_audience(const boost::json::object& claims, std::string_
   if (!issuer.empty() && string_field(claims, "iss") != issuer) return invalid_token("Invalid token issuer");
   if (!audience.empty() && !is_or_contains(claims, "aud", audience))
     return invalid_token("Invalid token audience");
+  // A recipient that does not find itself in a given `aud` must reject the token (RFC 7519, section 4.1.3).
+  if (const boost::json::value* given = claims.if_contains("aud");
+      audience.empty() && given != nullptr && !given->is_null())
+    return invalid_token(std::string(kAudienceNotSet));
   return {};
 }
 
@@ -53,7 +58,10 @@ Result<std::string> read_subject(const boost::json::object& claims) {
   if (!value->is_string()) return invalid_token("Token claim sub must be a string or an integer");
   if (value->get_string().size() > kSubjectBytesMax)
     return invalid_token(fmt::format("Token claim sub is longer than {} bytes", kSubjectBytesMax));
-  return std::string(string_field(claims, "sub"));
+  const std::string_view subject = string_field(claims, "sub");
+  if (without_padding(subject) != subject)
+    return invalid_token("Token claim sub begins or ends with a space or an invisible character");
+  return std::string(subject);
 }
 
 void set_roles(Identity& identity, const ClaimRules& rules,

@@ -23,8 +23,12 @@ struct GroupRole {
   std::string group, role;
 };
 
+// The error for a token that has `aud` while ClaimRules::audience is empty.
+inline constexpr std::string_view kAudienceNotSet = "Token has an audience, and JWT_AUDIENCE is not set";
+
 struct ClaimRules {
-  std::string issuer, audience;  // each is required unless it is empty
+  std::string issuer;    // required unless it is empty
+  std::string audience;  // if empty, a token must have none
   std::int64_t clock_skew_s = 30;
   std::string role_claim = "role";    // holds one role
   std::string roles_claim = "roles";  // holds a list of roles

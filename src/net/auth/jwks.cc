@@ -57,6 +57,8 @@ Status Jwks::fetch_now() {
   const Result<std::string> document = fetch_(stopped_);
   if (stopped_) return {};
   Status installed = document ? install(*document) : Status(document.error());
+  unavailable_ = !installed;
+  if (installed) ++fetches_;
   if (!installed) log_.warn("jwks_fetch_failed", {{"reason", installed.error().what}});
   return installed;
 }

@@ -40,6 +40,12 @@ class Jwks {
   // Never null. Empty until the first successful fetch.
   std::shared_ptr<const KeySet> current() const;
 
+  // The number of fetches that have succeeded. Only a set that was fetched after a token arrived proves that
+  // its key is not published.
+  std::uint64_t fetches() const { return fetches_; }
+  // Returns true until a fetch has succeeded, and while the last one has failed.
+  bool is_unavailable() const { return unavailable_; }
+
   // Fetches the set, or joins such a fetch, and then calls `done`. Calls it at once, on this thread, if the
   // last such fetch ended less than kOnDemandIntervalUs ago or if kWaitersMax callers are waiting.
   void refresh(UniqueFunction<void()> done);
@@ -63,8 +69,14 @@ class Jwks {
   std::vector<UniqueFunction<void()>> waiters_
       GUARDED_BY(mutex_);  // not empty while a fetch on demand is queued or running
   std::int64_t next_on_demand_us_ GUARDED_BY(mutex_) = INT64_MIN;
+  std::atomic<std::uint64_t> fetches_{0};
+  std::atomic<bool> unavailable_{true};
   std::atomic<bool> stopped_{false};  // a fetch reads it without the mutex
 };
+
+// The text of the error `unavailable` for a token whose key may only be missing from this node's copy.
+inline constexpr const char* kKeysUnavailable =
+    "the keys of the token's issuer cannot be fetched at the moment; retry";
 
 struct JwksLocation {
   std::string url;      // starts with http:// or https://

@@ -126,13 +126,18 @@ std::vector<Algorithm> algorithms_named(std::string_view setting) {
 
 // The comparison in jwt-cpp's hmacsha::verify branches on each byte, so the signature is compared here.
 Key hmac_key(std::string secret) {
-  return {KeyType::hmac,
-          [secret = std::move(secret)](const Algorithm& algorithm, const auto& data, const auto& signature) {
-            std::error_code error;
-            const jwt::algorithm::hmacsha signer(secret, hash_function(algorithm), "");
-            const std::string expected = signer.sign(data, error);
-            return !error && secrets_equal(expected, signature);
-          }};
+  // The signature is empty if OpenSSL fails.
+  const auto sign = [secret = std::make_shared<const std::string>(std::move(secret))](
+                        const Algorithm& algorithm, const std::string& data) {
+    std::error_code error;
+    return jwt::algorithm::hmacsha(*secret, hash_function(algorithm), "").sign(data, error);
+  };
+  const auto verify = [sign](const Algorithm& algorithm, const std::string& data,
+                             const std::string& signature) {
+    const std::string expected = sign(algorithm, data);
+    return !expected.empty() && secrets_equal(expected, signature);
+  };
+  return {.type = KeyType::hmac, .verify = verify, .sign = sign};
 }
 
 Result<Key> parse_public_key(const std::string& pem) {

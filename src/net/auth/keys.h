@@ -30,6 +30,8 @@ struct Key {
       verify;
   std::string id{};              // the `kid` of a JWK; may be empty
   std::string only_algorithm{};  // the `alg` of a JWK; may be empty
+  // Returns the signature of `data`. Only a secret has it.
+  std::function<std::string(const Algorithm& algorithm, const std::string& data)> sign{};
 
   // A key never verifies an algorithm of another type, so a public key cannot serve as an HMAC secret.
   bool fits(const Algorithm& algorithm) const {

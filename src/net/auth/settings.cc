@@ -48,7 +48,9 @@ void read_jwks_location(Reader& in, JwtSettings& jwt) {
   auto host = jwks_host(jwks.url);
   if (!host) return in.fail("JWT_JWKS_URL is invalid: {}", host.error().what);  // it may hold a password
   if (jwks.url.starts_with("http:") && !config::Address{*std::move(host)}.is_loopback())
-    in.warn(url, "without https, anyone on the network path can replace the keys");
+    in.unsafe(url,
+              "is plain HTTP, so anyone on the network path can replace the keys: use https, or a loopback "
+              "address");
   jwks.ca_file = in.other("SSL_CERT_FILE");
   jwt.jwks = std::move(jwks);
 }
@@ -127,7 +129,8 @@ JwtSettings read_jwt(Reader& in, const Setting& group_roles) {
   jwt.operators = config::list_items(operators.value);
   ClaimRules& claims = jwt.tokens.claims;
   in.text(claims.issuer, "JWT_ISSUER", "If set, the iss claim must equal it.");
-  in.text(claims.audience, "JWT_AUDIENCE", "If set, the aud claim must equal or contain it.");
+  in.text(claims.audience, "JWT_AUDIENCE",
+          "The aud claim must equal or contain it. If unset, a token must not have that claim.");
   in.integer(claims.clock_skew_s, "JWT_CLOCK_SKEW", {0, 86'400, "s"},
              "Tolerance for the exp, nbf and iat claims.");
   in.text(claims.role_claim, "JWT_ROLES_CLAIM", "Claim that holds one role.");

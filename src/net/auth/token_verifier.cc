@@ -5,9 +5,12 @@
 
 #include <algorithm>
 #include <bit>
+#include <boost/json/serialize.hpp>
 #include <optional>
 
 #include "auth/json_fields.h"
+#include "base/strings.h"
+#include "base/time_units.h"
 
 namespace queen::auth {
 namespace {
@@ -46,9 +49,10 @@ Status check_signature(const DecodedToken& token, const TokenSettings& settings,
   const std::string_view key_id = string_field(token.header, "kid");
   const auto named = [&](const Key& key) { return key_id.empty() || key.id == key_id; };
   if (std::ranges::none_of(published->keys, named)) return Error{Errc::not_found, "Unknown key ID"};
-  if (std::ranges::none_of(published->keys, [&](const Key& key) { return named(key) && signed_with(key); }))
-    return bad_signature;
-  return {};
+  if (std::ranges::any_of(published->keys, [&](const Key& key) { return named(key) && signed_with(key); }))
+    return {};
+  // A token that names no key may be signed with one that has been published since the last fetch.
+  return key_id.empty() ? Error{Errc::not_found, bad_signature.what} : bad_signature;
 }
 
 Result<Identity> verify_id_token(const DecodedToken& token, const ClaimRules& rules, OidcProvider& provider,
@@ -134,10 +138,23 @@ Result<std::shared_ptr<const Identity>> TokenVerifier::verify(std::string_view t
   auto read = is_for_provider(*decoded, settings_, provider_)
                   ? verify_id_token(*decoded, settings_.claims, *provider_, clock_.wall_us())
                   : verify_service_token(*decoded, settings_, published.get(), clock_.wall_us());
+  if (!read && read.error().what == kAudienceNotSet)
+    warn_of_audience(boost::json::serialize(decoded->claims.at("aud")));
   if (!read) return std::move(read).error();
   auto identity = std::make_shared<const Identity>(*std::move(read));
   cache_.add(digest, keys_version, identity);
   return identity;
+}
+
+// After an upgrade this may refuse every request, so it is logged once a minute.
+void TokenVerifier::warn_of_audience(std::string_view audience) {
+  const std::int64_t now_us = clock_.mono_us();
+  std::int64_t due_us = next_warning_us_;
+  if (!log_ || now_us < due_us || !next_warning_us_.compare_exchange_strong(due_us, now_us + kMinuteUs))
+    return;
+  log_->warn("token_audience_refused",
+             {{"aud", truncate_utf8(audience, 256)},
+              {"remedy", "if such tokens are meant for this node, set JWT_AUDIENCE to their aud"}});
 }
 
 Jwks& TokenVerifier::keys_for(std::string_view token) const {

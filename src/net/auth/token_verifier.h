@@ -57,8 +57,13 @@ class TokenVerifier {
 
   // `jwks` and `provider` may be null. They and `clock` must outlive the last call. The provider's keys
   // verify only its ID tokens, and no other key verifies those.
-  TokenVerifier(TokenSettings settings, Jwks* jwks, Clock& clock, OidcProvider* provider = nullptr)
-      : settings_(std::move(settings)), jwks_(jwks), provider_(provider), clock_(clock) {}
+  TokenVerifier(TokenSettings settings, Jwks* jwks, Clock& clock, OidcProvider* provider = nullptr,
+                std::optional<Logger> log = std::nullopt)
+      : settings_(std::move(settings)),
+        jwks_(jwks),
+        provider_(provider),
+        clock_(clock),
+        log_(std::move(log)) {}
 
   // Never blocks. Errors, each with the text for the client: not_found (the JWKS has no key for the token,
   // so a refresh may help); invalid. `source` is as for TokenCache::key_of().
@@ -68,10 +73,14 @@ class TokenVerifier {
   Jwks& keys_for(std::string_view token) const;
 
  private:
+  void warn_of_audience(std::string_view audience);
+
   const TokenSettings settings_;
   Jwks* const jwks_;
   OidcProvider* const provider_;
   Clock& clock_;
+  std::optional<Logger> log_;
+  std::atomic<std::int64_t> next_warning_us_ = INT64_MIN;
   TokenCache cache_{kCacheGenerationSize};  // holds only valid tokens, so invalid ones evict nothing
 };
 

@@ -36,16 +36,23 @@ void Security::start_verifier(const auth::JwtSettings& jwt, Jobs& jobs, auth::Oi
         },
         jwt.jwks_refresh_us, Logger(log_sink_, "auth"));
   }
-  verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_, of_people);
+  verifier_ = std::make_unique<auth::TokenVerifier>(jwt.tokens, jwks_.get(), clock_, of_people,
+                                                    Logger(log_sink_, "auth"));
 }
 
 Task<RequestResult<request::Admission>> Security::admit(std::string token,
                                                         auth::Permission permission) const {
   auto verified = verifier_->verify(token);
   if (!verified && verified.error().code == Errc::not_found) {
-    co_await completion<void>(
-        [&](Completer<void> done) { verifier_->keys_for(token).refresh(std::move(done)); });
+    auth::Jwks& keys = verifier_->keys_for(token);
+    const std::uint64_t fetches = keys.fetches();
+    co_await completion<void>([&](Completer<void> done) { keys.refresh(std::move(done)); });
     verified = verifier_->verify(token);
+
+    // Kafka's clients give up after a refusal, so it needs a set that is newer than the request. The fetch
+    // may have failed, or have been skipped because another has just ended.
+    if (!verified && verified.error().code == Errc::not_found && keys.fetches() == fetches)
+      co_return RequestError{ErrorCode::unavailable, auth::kKeysUnavailable};
   }
   if (!verified) co_return RequestError{ErrorCode::unauthorized, verified.error().what};
   const auth::Identity& identity = **verified;
@@ -66,7 +73,7 @@ std::optional<std::string> Security::jwks_warning() const {
   if (provider_ && provider_->keys().current()->keys.empty())
     return "the node has no key from QUEEN_OIDC_ISSUER, so people cannot sign in there";
   if (!jwks_ || !jwks_->current()->keys.empty()) return std::nullopt;
-  return "the node has no key from JWT_JWKS_URL, so the tokens of that issuer get 401";
+  return "the node has no key from JWT_JWKS_URL, so the tokens of that issuer are not accepted";
 }
 
 void Security::stop() {

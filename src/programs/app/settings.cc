@@ -252,6 +252,7 @@ void read_access(Reader& in, NodeSettings& out) {
   out.security = auth::read_settings(in, out.api.node_name, out.http.bind_address);
   out.proxy = proxy::read_settings(in, out.http.port, out.broker.directory);
   if (out.proxy) out.proxy->control.cell_id = out.api.cell_id;
+  if (out.proxy) out.proxy->node_accepts_jwts = out.security.jwt.has_value();
   const bool has_group_roles = (out.security.jwt && !out.security.jwt->tokens.claims.group_roles.empty()) ||
                                (out.proxy && !out.proxy->users.group_roles.empty());
   if (has_group_roles != out.security.oidc.has_value())

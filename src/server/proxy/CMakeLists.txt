@@ -18,6 +18,7 @@ queen_add_module(proxy
   gateway/connector_plans.cc
   gateway/gateway.cc
   gateway/node_limiter.cc
+  gateway/rule_subjects.cc
   gateway/token_route.cc
   gateway/workspace_limiter.cc
   usage/meter.cc

@@ -26,7 +26,8 @@ struct KeyHash : Text {
   }
 };
 struct ClientSubject : Text {
-  static constexpr std::string_view kExpected = "a string of 1 to 128 bytes without control characters";
+  static constexpr std::string_view kExpected =
+      "a string of 1 to 128 bytes without control characters, and without spaces at its ends";
   bool read(const JsonValue& json);
 };
 

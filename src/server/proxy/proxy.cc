@@ -198,11 +198,15 @@ class RunningProxy final : public Proxy {
 
   http::Verdict guard(http::Request& head, bool retried) {
     // A request may wait only once before it is checked again, so this wait also lets the directory catch up.
-    if (auth::Jwks* keys = retried ? nullptr : keys_to_refresh(head))
+    auth::Jwks* keys = keys_to_refresh(head);
+    if (keys != nullptr && !retried)
       return {.wait = [this, keys](UniqueFunction<void()> retry) {
         keys->refresh(
             [this, retry = std::move(retry)]() mutable { context_.store->catch_up_then(std::move(retry)); });
       }};
+    if (keys != nullptr && keys->is_unavailable())
+      return {.rejection = error_response(ErrorCode::unavailable, auth::kKeysUnavailable)};
+
     const auto found = guards_.find({head.method, head.route});
     return found != guards_.end() ? found->second(head, retried) : gateway_->guard(nullptr, head, retried);
   }

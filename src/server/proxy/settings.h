@@ -48,6 +48,7 @@ struct ControlSettings {
 struct Settings {
   std::optional<std::uint16_t> port;  // empty: the proxy replaces the broker on its port
   bool separate_tenants = true;       // false: every workspace uses the default broker tenant
+  bool node_accepts_jwts = false;     // JWT_ENABLED
   GatewaySettings gateway;
   UsageSettings usage;
   ControlSettings control;

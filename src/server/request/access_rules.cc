@@ -1,5 +1,6 @@
 #include "request/access_rules.h"
 
+#include "auth/subject.h"
 #include "base/log.h"
 #include "base/text.h"
 #include "machine/model/system_namespaces.h"
@@ -22,21 +23,6 @@ SubjectRules rules_of_row(std::string_view subject, std::string_view json, std::
 std::optional<store::KvRow> rules_row(broker::Broker& broker, std::string_view tenant,
                                       std::string_view subject) {
   return store::kKv.get(broker.queries().state().rows().read(), {tenant, machine::kAccessNamespace, subject});
-}
-
-std::optional<RequestError> check_rule_subject(const std::string& subject, const http::Principal* sender) {
-  constexpr std::size_t kBytesMax = 300;  // fits `user:` and an email address
-  if (subject.empty() || subject.size() > kBytesMax || !is_utf8(subject))
-    return RequestError{ErrorCode::bad_request,
-                        fmt::format("subject must have 1 to {} bytes of UTF-8", kBytesMax)};
-  // The proxy accepts these names in any case elsewhere, and a rule for another spelling would restrict
-  // nobody.
-  const std::string lower = lower_ascii(subject);
-  if (dynamic_cast<const RequestPolicy*>(sender) != nullptr && lower != subject &&
-      (lower.starts_with("key:") || lower.starts_with("user:")))
-    return RequestError{ErrorCode::bad_request,
-                        "the subject of a key or a user must be in lower case: " + lower};
-  return std::nullopt;
 }
 
 machine::KvCommand put_if_unchanged(const SubjectRules& rules, std::string json) {
@@ -171,6 +157,24 @@ SubjectRules AccessRules::get(broker::Broker& broker, std::string_view tenant, s
   return row ? rules_of_row(subject, row->value, row->version) : SubjectRules{std::string(subject)};
 }
 
+std::optional<RequestError> AccessRules::check_subject(std::string_view subject,
+                                                       const http::Principal* sender) {
+  constexpr std::size_t kBytesMax = 300;  // fits `user:` and an email address
+  const std::string_view visible = auth::without_padding(subject);
+  if (visible.empty() || subject.size() > kBytesMax || !is_utf8(subject))
+    return RequestError{ErrorCode::bad_request,
+                        fmt::format("subject must have 1 to {} bytes of UTF-8, and not be blank", kBytesMax)};
+
+  const auto* policy = dynamic_cast<const RequestPolicy*>(sender);
+  if (policy != nullptr && visible != kEveryone)
+    if (auto error = policy->check_rule_subject(visible)) return error;
+  if (visible == subject) return std::nullopt;
+  return RequestError{ErrorCode::bad_request,
+                      fmt::format("the subject begins or ends with a space or an invisible character, so no "
+                                  "credential has it; write {}",
+                                  visible)};
+}
+
 // Even an empty list takes a row, so only so many are exempt.
 std::optional<RequestError> AccessRules::check_readable(broker::Broker& broker,
                                                         const std::vector<auth::Grant>& grants) {
@@ -200,7 +204,7 @@ std::vector<SubjectRules> AccessRules::list(broker::Broker& broker, const std::s
 Task<RequestResult<SubjectRules>> AccessRules::change(broker::Broker& broker, Change change, Logger log) {
   constexpr int kAttemptsMax = 32;
   const std::string& subject = change.subject;
-  if (auto error = check_rule_subject(subject, change.sender)) co_return *std::move(error);
+  if (auto error = check_subject(subject, change.sender)) co_return *std::move(error);
   if (auto old =
           broker.queries().state().require_data_version("an access rule", machine::kAccessRulesVersion))
     co_return *std::move(old);

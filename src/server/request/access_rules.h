@@ -1,7 +1,8 @@
 // The grants that a tenant has stored for its subjects. Kafka's ACLs are the same rules.
 //
-// A subject's rules are one KV row, so they are replicated, backed up, charged and purged with their tenant.
-// The row stays when its last rule is removed: without it, the subject would have its whole role again.
+// A subject's rules are one KV row, so they are replicated, backed up and charged with their tenant. The row
+// stays when its last rule is removed, and when the tenant is purged: without it, the subject would have its
+// whole role again.
 #pragma once
 
 #include <boost/describe/enum.hpp>
@@ -69,6 +70,9 @@ class AccessRules {
   static std::vector<SubjectRules> list(broker::Broker& broker, const std::string& tenant, std::string after,
                                         std::uint32_t limit);
 
+  // Returns bad_request, with the right spelling, if no credential can have this subject. `sender` may be
+  // null.
+  static std::optional<RequestError> check_subject(std::string_view subject, const http::Principal* sender);
   // Returns an error while some node could not read these grants.
   static std::optional<RequestError> check_readable(broker::Broker& broker,
                                                     const std::vector<auth::Grant>& grants);

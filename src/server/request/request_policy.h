@@ -57,6 +57,11 @@ struct RequestPolicy : auth::Principal {
   // request has any effect. Must not block.
   virtual std::optional<http::Response> check(const RequestSummary& summary) const = 0;
 
+  // Returns an error, with the right spelling, if rules for `subject` would restrict nobody. Does not block.
+  virtual std::optional<RequestError> check_rule_subject(std::string_view /*subject*/) const {
+    return std::nullopt;
+  }
+
   std::uint64_t decompressed_bytes_max = 0;
   // Of any list in a body; it is checked before the body is parsed. A value below kAcksMax has no effect.
   std::size_t list_elements_max = SIZE_MAX;

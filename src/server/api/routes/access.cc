@@ -120,15 +120,17 @@ BOOST_DESCRIBE_STRUCT(AccessDecision, (), (allowed, reason, by))
 // The sender that a question is about.
 struct SupposedSender final : auth::Principal {
   std::string_view rule_subject() const override { return name; }
-  std::string_view name;
+  std::string name;
 };
 
 RequestResult<auth::Rights> rights_in_question(const Request& request, const AccessQuestion& in) {
   SupposedSender sender;
   const auto* asker = dynamic_cast<const auth::Principal*>(request.http.principal.get());
   sender.subject = sender.name = in.subject;
-  if (const auto known = asker != nullptr ? asker->find_other(in.subject) : nullptr)
+  if (const auto known = asker != nullptr ? asker->find_other(in.subject) : nullptr) {
     static_cast<auth::Principal&>(sender) = *known;
+    sender.name = known->rule_subject();
+  }
   if (in.sub) sender.subject = *in.sub;
   if (in.grants) {
     auto grants = auth::Grants::parse(in.grants->text);
@@ -140,6 +142,8 @@ RequestResult<auth::Rights> rights_in_question(const Request& request, const Acc
 }
 
 Reply<AccessDecision> check(Request& request, Body<AccessQuestion> in) {
+  if (auto error = request::AccessRules::check_subject(in.subject, request.http.principal.get()))
+    return *error;
   const auto resource = in.asked();
   if (!resource) return resource.error();
   const auto rights = rights_in_question(request, in);

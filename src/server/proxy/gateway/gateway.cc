@@ -1,6 +1,7 @@
 #include "proxy/gateway/gateway.h"
 
 #include "broker/broker.h"
+#include "proxy/gateway/rule_subjects.h"
 
 namespace queen::proxy {
 namespace {
@@ -182,7 +183,12 @@ std::shared_ptr<const auth::Principal> TenantRequest::find_other(std::string_vie
   session.user = name.starts_with("user:") ? directory.user_by_email(id) : nullptr;
   const auto role = session.user ? directory.role(workspace_id, session.user->id) : std::nullopt;
   if (!role) return nullptr;
+  session.is_operator = is_operator(services_.context.settings.users, *session.user);
   return std::make_shared<CallerPrincipal>(Caller{caller_.account, nullptr, session, *role}.principal());
+}
+
+std::optional<RequestError> TenantRequest::check_rule_subject(std::string_view name) const {
+  return proxy::check_rule_subject(services_.context, account().workspace->id, name);
 }
 
 std::optional<http::Response> TenantRequest::check_feature(Feature feature) const {

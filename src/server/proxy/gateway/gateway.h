@@ -32,6 +32,7 @@ class TenantRequest final : public request::RequestPolicy {
   RequestResult<auth::Rights> current_rights() const override;
   // Finds the keys and members of the same workspace. A revoked key has an empty list of grants.
   std::shared_ptr<const auth::Principal> find_other(std::string_view name) const override;
+  std::optional<RequestError> check_rule_subject(std::string_view name) const override;
 
  private:
   void check_again_and_run(const http::Handler& handler, http::Request request,

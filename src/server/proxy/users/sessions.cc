@@ -194,8 +194,7 @@ class JwtSessions final : public Sessions {
     const auto token_end =
         std::chrono::duration_cast<std::chrono::microseconds>(token.get_expires_at().time_since_epoch());
     session.accepted_until_us = std::min<std::int64_t>(session.expires_at_us, token_end.count());
-    session.is_operator = settings_.operator_enabled && !session.user->managed_by_admin &&
-                          settings_.operators.contains(session.user->email);
+    session.is_operator = is_operator(settings_, *session.user);
     return session;
   }
 
@@ -226,6 +225,10 @@ Result<std::unique_ptr<Sessions>> make_sessions(const UserSettings& settings, co
     jwk = std::move(*parsed);
   }
   return std::make_unique<JwtSessions>(settings, std::move(jwk), directory, clock, id_tokens);
+}
+
+bool is_operator(const UserSettings& settings, const User& user) {
+  return settings.operator_enabled && !user.managed_by_admin && settings.operators.contains(user.email);
 }
 
 void record_logout(User& user, const Session& session, std::int64_t now_us) {

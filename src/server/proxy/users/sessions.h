@@ -89,4 +89,6 @@ std::string_view session_credential(const http::Request& head, const UserSetting
 std::string session_cookie(const http::Request& request, const UserSettings& settings, std::string_view token,
                            std::int64_t lifetime_s);
 
+bool is_operator(const UserSettings& settings, const User& user);
+
 }  // namespace queen::proxy
