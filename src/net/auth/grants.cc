@@ -155,6 +155,10 @@ std::optional<std::string> fault_of(const Grant& grant) {
   return std::nullopt;
 }
 
+bool is_label(ResourceKind kind) {
+  return kind == ResourceKind::namespace_label || kind == ResourceKind::task_label;
+}
+
 std::string quoted_name(std::string_view name) {
   return fmt::format("\"{}\"", to_valid_utf8(name.substr(0, Grants::kPatternBytesMax)));
 }
@@ -224,12 +228,29 @@ struct Grants::Matcher {
     if (resource.kind == ResourceKind::kafka_group && joins_group)
       return (action == Action::consume || action == Action::describe) &&
              group.covers(resource.name, subject);
-    if (has_all_labels &&
-        (resource.kind == ResourceKind::namespace_label || resource.kind == ResourceKind::task_label))
-      return action == Action::manage;
+    if (is_label(resource.kind) && !is_label(kind)) {
+      if (action == Action::create) return spells_out(resource, subject);
+      return action == Action::manage && has_all_labels;
+    }
     return resource.kind == kind && name.may_cover(resource.name) && (included & set_of(action)) != 0 &&
            name.covers(resource.name, subject) && part.covers(resource.part, subject) &&
            group.covers(resource.group, subject);
+  }
+
+  // Returns whether it lets the subject create the queue `label.part`, and leaves it no choice of that label.
+  // `a.*` spells out the namespace of `a.billing`, and `a.billing.*` also the task. A grant on every queue
+  // counts too, because no label is then another's.
+  bool spells_out(const Resource& label, std::string_view subject) const {
+    using enum Action;
+    const bool creates_queues = (kind == ResourceKind::queue || kind == ResourceKind::timers) &&
+                                (included & set_of(produce, consume, create, write)) != 0;
+    if (!creates_queues || label.part.form != Names::Form::one || !name.covers(label.part, subject))
+      return false;
+
+    const std::string_view queue = label.part.text;
+    const std::size_t start = label.kind == ResourceKind::task_label ? queue.find('.') + 1 : 0;
+    const Names with_longer_labels = Names::starting_with(queue.substr(0, start + label.name.text.size()));
+    return !name.covers(with_longer_labels, subject) || name.covers(Names::every(), {});
   }
 
   ResourceKind kind;

@@ -4,6 +4,7 @@
 #include "base/async/fair_pool.h"
 #include "base/invariant.h"
 #include "broker/pipeline/key_activation.h"
+#include "request/derived_labels.h"
 
 namespace queen::api {
 namespace {
@@ -239,7 +240,9 @@ std::stop_token Request::long_poll() {
 }
 
 machine::Command Request::command(decltype(machine::Command::body) body) {
-  return {tenant, new_id(), std::move(body), deadline_us()};
+  machine::Command out{tenant, new_id(), std::move(body), deadline_us()};
+  request::withhold_labels(out, rights_, broker());
+  return out;
 }
 
 Task<RequestResult<machine::Outcome>> Request::submit(machine::Command complete) {

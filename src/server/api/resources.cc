@@ -7,6 +7,7 @@
 #include "machine/model/system_namespaces.h"
 #include "machine/model/topic.h"
 #include "query/partition_lookup.h"
+#include "request/derived_labels.h"
 #include "request/key_names.h"
 
 namespace queen::api {
@@ -142,7 +143,8 @@ void require(Decision& decision, const Request& request, std::span<const broker:
 }
 
 // A label puts the queue's messages in front of the workers that pop by it. One that the queue has already,
-// or that its name would give it, needs no grant, until a priority would put it ahead of other queues.
+// or that the caller's first push would give it, needs no grant, until a priority would put it ahead of other
+// queues.
 void require(Decision& decision, const Request& request, const machine::ConfigureCommand& configure) {
   machine::QueueLabels present;
   {
@@ -150,7 +152,10 @@ void require(Decision& decision, const Request& request, const machine::Configur
     if (const store::QueueRow* row = machine::detail::queue_row(view, request.tenant, configure.queue))
       present = {.namespace_name = row->namespace_name, .task = row->task};
   }
-  const machine::QueueLabels of_name = machine::labels_of_name(configure.queue);
+  machine::QueueLabels of_name = machine::labels_of_name(configure.queue);
+  const machine::WithheldLabels withheld = request::withheld_labels(decision.rights(), configure.queue);
+  if (withheld.namespace_name) of_name.namespace_name.reset();
+  if (withheld.task) of_name.task.reset();
 
   const auto require_label = [&](const char* option, auto member, Resource (*resource_of)(Names)) {
     const auto given = configure.texts.find(option);

@@ -4,6 +4,7 @@
 #include "broker/cluster_service.h"
 #include "kafka/node_directory.h"
 #include "kafka/wakeup.h"
+#include "request/derived_labels.h"
 
 namespace queen::kafka {
 namespace {
@@ -138,7 +139,9 @@ void Call::warn(std::string_view reason) const {
 }
 
 machine::Command Call::command(decltype(machine::Command::body) body) const {
-  return {tenant, context.new_id(), std::move(body), context.clock.mono_us() + 30 * kSecondUs};
+  machine::Command out{tenant, context.new_id(), std::move(body), context.clock.mono_us() + 30 * kSecondUs};
+  request::withhold_labels(out, rights, broker());
+  return out;
 }
 
 void Call::post(Executor::Work work) const {

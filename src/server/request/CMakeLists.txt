@@ -1,6 +1,7 @@
 queen_add_module(request
   access_rules.cc
   deadlines.cc
+  derived_labels.cc
   key_names.cc
   names.cc
   request_policy.cc)

@@ -57,8 +57,11 @@ std::optional<machine::Command> take_slice(machine::Command& command, std::size_
   repack_for_entry(batches);
   machine::PushCommand body{{std::move_iterator(batches.begin()), std::move_iterator(batches.end())},
                             push.batch_bytes_max};
-  return machine::Command{command.tenant, done == 0 ? command.request_id : submitter.new_request_id(),
-                          std::move(body), command.deadline_mono_us};
+  return machine::Command{.tenant = command.tenant,
+                          .request_id = done == 0 ? command.request_id : submitter.new_request_id(),
+                          .body = std::move(body),
+                          .deadline_mono_us = command.deadline_mono_us,
+                          .withheld_labels = command.withheld_labels};
 }
 
 bool has_duplicate(const machine::PushBatchOutcome& batch) {

@@ -157,7 +157,7 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
     if (priority == LabelledQueue::kUnreadable && !out.cold_reads.empty()) return;
 
     PopTarget target{command.tenant, pop, name};
-    if (prepare_target(cycle, target, out).has_value()) continue;
+    if (prepare_target(cycle, command, target, out).has_value()) continue;
     PopContext context{cycle, target, out, budget};
     if (context.full()) continue;
 
@@ -207,7 +207,7 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
 PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopTarget target{command.tenant, pop, pop.queue};
   PopOutcome out;
-  if (cycle.reject(prepare_target(cycle, target, out)) || !out.cold_reads.empty()) return out;
+  if (cycle.reject(prepare_target(cycle, command, target, out)) || !out.cold_reads.empty()) return out;
 
   GroupHint& hint = cycle.hints.of(target.group_id());
   choose_dimensions(cycle, target, hint, out);

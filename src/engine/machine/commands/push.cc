@@ -36,6 +36,7 @@
 #include "base/table_hash.h"
 #include "machine/model/effects.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/implicit_queue.h"
 #include "machine/plan/prefetch.h"
 #include "machine/plan/time_index.h"
 #include "store/typed/lookups.h"
@@ -159,7 +160,8 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
 // unique in the command.
 void create_queue(Cycle& cycle, const Command& command, std::string_view queue, std::size_t ordinal) {
   const Uuid uuid = derived_uuid(command.request_id, "queue", ordinal);
-  cycle.emit(QueueUpsert{command.tenant, std::string(queue), implicit_queue(queue, uuid, cycle.now)});
+  cycle.emit(
+      QueueUpsert{command.tenant, std::string(queue), implicit_queue(command, queue, uuid, cycle.now)});
 }
 
 Uuid partition_uuid(const Command& command, std::size_t ordinal) {

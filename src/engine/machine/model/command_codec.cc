@@ -47,13 +47,20 @@ struct CommandFormat {
 }  // namespace
 
 void encode_command(Bytes& out, const Command& command) {
-  wire::MsgpackWriter<CommandFormat>(out).tuple(command.tenant, command.request_id, command.body);
+  wire::MsgpackWriter<CommandFormat> writer(out);
+  if (command.withheld_labels.empty()) return writer.tuple(command.tenant, command.request_id, command.body);
+  writer.tuple(command.tenant, command.request_id, command.body, command.withheld_labels);
 }
 
 Result<Command> decode_command(BytesView bytes) {
   Command command;
   wire::MsgpackReader<CommandFormat> in(bytes);
-  in.tuple(command.tenant, command.request_id, command.body);
+  const std::size_t elements = in.array();
+  in.require(elements == 3 || elements == 4);
+  in(command.tenant);
+  in(command.request_id);
+  in(command.body);
+  if (elements == 4) in(command.withheld_labels);
   if (Status status = in.status("command"); !status) return std::move(status).error();
   CommandRules rules;
   rules.require(Uuid::parse(command.tenant).has_value(), "the tenant is not a UUID");

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <algorithm>
+#include <map>
 #include <variant>
 
 #include "machine/commands/ack.h"
@@ -70,6 +71,12 @@ struct Origin {
   std::uint64_t term = 0;  // the only Raft term in which the leader may execute the forwarded command
 };
 
+// Which of the labels in a queue's name (queue_labels.h) the sender of a command may not give to the queue.
+struct WithheldLabels {
+  bool namespace_name = false, task = false;
+};
+BOOST_DESCRIBE_STRUCT(WithheldLabels, (), (namespace_name, task))
+
 // A request to change the replicated state, from which the leader's planner derives the effects of a log
 // entry. `tenant` is a UUID in its 36-character text form.
 struct Command {
@@ -89,6 +96,8 @@ struct Command {
   // If not 0, the command is based on what this node knows as the leader of this Raft term. The command is
   // then never forwarded, and fails with not_leader in any other term.
   std::uint64_t leader_term = 0;
+  // By queue. If the command creates such a queue, the queue does not get these labels.
+  std::map<std::string, WithheldLabels> withheld_labels = {};
 
   // Returns whether the command adds data, and is therefore refused when the node is full; see CommandBody.
   bool grows() const;

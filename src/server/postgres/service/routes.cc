@@ -3,6 +3,8 @@
 #include "base/text.h"
 #include "postgres/service/editor.h"
 #include "postgres/service/views.h"
+#include "request/derived_labels.h"
+#include "store/schema/tables.h"
 
 namespace queen::postgres {
 namespace {
@@ -70,7 +72,13 @@ RequestResult<WantedConnector> read_wanted_connector(const api::Request& request
   if (!parsed) return std::move(parsed).error();
 
   auto refusal = request.authorize([&](api::Decision& decision) {
-    each_needed_right(name, parsed->document, std::bind_front(&api::Decision::require, &decision));
+    each_needed_right(name, parsed->document, [&](api::Action action, const api::Resource& resource) {
+      decision.require(action, resource);
+      const std::string_view queue = resource.name.text;
+      const bool exists =
+          store::kQueues.contains(request.broker().queries().state().rows().read(), {request.tenant, queue});
+      if (!exists) request::require_labels_of_name(decision, queue);
+    });
   });
   if (refusal) return *std::move(refusal);
   if (!has_libpq()) return RequestError{ErrorCode::connectors_unsupported, std::string(kNoLibpq)};

@@ -4,6 +4,7 @@
 #include "base/strings.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
+#include "machine/plan/implicit_queue.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -177,7 +178,8 @@ bool register_group(Cycle& cycle, GroupUpsert group) {
   return true;
 }
 
-std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out) {
+std::optional<RequestError> prepare_target(Cycle& cycle, const Command& command, PopTarget& target,
+                                           PopOutcome& out) {
   const PopCommand& pop = target.pop;
   resolve_names(cycle.view, target);
   if (auto error = check_target(target)) return error;
@@ -189,7 +191,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopO
   } else {
     if (!target.queue) {
       cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
-                             implicit_queue(pop.queue, pop.queue_uuid, cycle.now)});
+                             implicit_queue(command, pop.queue, pop.queue_uuid, cycle.now)});
       resolve_names(cycle.view, target);
     }
     if (!target.registration) {

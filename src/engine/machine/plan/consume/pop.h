@@ -35,7 +35,8 @@ struct PopTarget {
 // whether conflation applies. Creates a missing queue or group if the pop calls for that. The group is not
 // registered yet if a read from disk is needed first, or if the pop selects queues by namespace or task.
 // Returns an error if the group cannot pop from this queue.
-std::optional<RequestError> prepare_target(Cycle& cycle, PopTarget& target, PopOutcome& out);
+std::optional<RequestError> prepare_target(Cycle& cycle, const Command& command, PopTarget& target,
+                                           PopOutcome& out);
 
 // Tracks the work of registering a group on the queues that a pop by namespace or task matches, so that one
 // command does a bounded amount of it.

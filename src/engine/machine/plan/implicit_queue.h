@@ -1,0 +1,24 @@
+// The queue that a push, a pop, a timer or the declaration of a topic creates if it is missing.
+#pragma once
+
+#include "machine/model/commands.h"
+#include "machine/model/queue_labels.h"
+
+namespace queen::machine::detail {
+
+// Returns its row. It has the default options, and those labels of its name that `command` does not withhold.
+inline store::QueueRow implicit_queue(const Command& command, std::string_view queue, const Uuid& uuid,
+                                      std::int64_t now_us) {
+  store::QueueRow row;
+  row.uuid = uuid;
+  row.created_at = now_us;
+
+  const auto found = command.withheld_labels.find(std::string(queue));
+  const WithheldLabels withheld = found != command.withheld_labels.end() ? found->second : WithheldLabels();
+  QueueLabels labels = labels_of_name(queue);
+  if (!withheld.namespace_name) row.namespace_name = std::move(labels.namespace_name);
+  if (!withheld.task) row.task = std::move(labels.task);
+  return row;
+}
+
+}  // namespace queen::machine::detail
