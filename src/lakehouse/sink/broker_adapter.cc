@@ -248,6 +248,10 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
   // data version as decoding with a schema registry, so the check for decoding answers this too.
   bool reads_gzip_metadata() const override { return !why_no_decoding(); }
 
+  bool upgrade_complete() const override {
+    return broker_.queries().state().has_data_version(machine::kDataVersion);
+  }
+
   void list_queues(CallDone<std::vector<std::string>> done) override {
     broker_.queries().post([&broker = broker_, tenant = tenant_, done = std::move(done)]() mutable {
       std::vector<std::string> names;

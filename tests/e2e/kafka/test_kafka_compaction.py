@@ -11,13 +11,15 @@ from confluent_kafka.admin import AdminClient, OffsetSpec
 
 import qlog_file
 from backups import back_up, queenctl, restore
-from compacted import FIRST_MS, PROMPT, RECLAIMING, Updates, cleaner_metric, set_configs
+from compacted import FIRST_MS, PROMPT, RECLAIMING, Updates, cleaner_metric, read_to_end, set_configs
 from erasures import erasure_path, files_of, marker_of, wait_erasure
 from harness import GO_ENVIRONMENT, QUEENCTL, ROOT
+from history import HISTORY, drain
 from iceberg_readers import ICEBERG, DuckDb
 from kafka_support import Kafka, bootstrap_of, kafka_env, start_kafka
 from queue_ops import configure
 from test_kafka_share_groups import REJECT, ask, dead_letter_errors, receive, worker
+from test_lake_verify import ctl
 from waiting import wait_until
 
 INVALID_REQUEST = 42
@@ -291,6 +293,32 @@ def test_the_table_has_every_record_and_a_later_sink_says_what_it_lacks(make_bro
         env={**os.environ, **broker.settings},
     )
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_a_restore_says_how_many_compacted_records_a_later_lake_lacks(make_broker, bucket):
+    kafka = start_kafka(make_broker)
+    topic, broker = kafka.topic(config=PROMPT), kafka.queen
+    kafka.produce(topic, [{"key": str(key), "value": "1"} for key in range(100)], {"linger.ms": 200})
+    wait_until(lambda: cleaner_metric(broker, "passes_total") > 0)
+    broker.terminate()
+    broker.start(**bucket.settings(topic, **ICEBERG)).wait_sink(topic, lambda row: row["k"] > 0)
+
+    done = ctl(bucket, "restore", topic, "--into", "copy", "--server", broker.url(""), "--json")
+    report = json.loads(done.stdout)
+    assert (report["restored"], report.get("recordsSkipped")) == (1, 99)
+
+
+def test_a_fetch_and_a_pop_read_the_same_history_after_compaction(make_broker, bucket):
+    kafka = start_kafka(make_broker, **bucket.settings("orders", **HISTORY))
+    topic, broker = kafka.topic(name="orders", config=PROMPT), kafka.queen
+    kafka.produce(topic, [{"key": "same", "value": str(number)} for number in range(4)], {"linger.ms": 200})
+    wait_until(lambda: [record["offset"] for record in fetch(kafka, topic)["records"]] == [3])
+    set_configs(kafka, topic, {"cleanup.policy": "delete"})
+    configure(broker, topic, readBeyondRetention=True)
+
+    assert [message["offset"] for message in drain(broker, "replay")] == [0, 1, 2, 3]
+    assert [record["offset"] for record in fetch(kafka, topic)["records"]] == [0, 1, 2, 3]
+    assert [message.offset() for message in read_to_end(kafka, topic)] == [0, 1, 2, 3]
 
 
 @pytest.mark.full

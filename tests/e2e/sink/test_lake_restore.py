@@ -210,6 +210,23 @@ def test_objects_of_every_kind_are_restored(broker, bucket):
     assert len({record[:2] for record in stored(broker)}) == 4
 
 
+def test_a_sink_that_is_turned_off_still_counts_as_mirroring_the_queue(make_broker, bucket):
+    broker = make_broker(**bucket.settings("*", **ICEBERG)).start()
+    PushRecorder(QUEUE).push(broker, [("p", "a", "1")])
+    wait_committed(broker, QUEUE, 1)
+    assert broker.terminate() == 0
+    broker.start(QUEEN_S3_EMBEDDED="false")
+    assert "--allow-duplicate-rows" in refusal(bucket, broker)
+
+
+def test_objects_whose_manifest_is_missing_are_named(broker, bucket):
+    for k in (1, 2):
+        put_records(bucket, k, numbered(10 * k, 3))
+    bucket.client.delete_object(Bucket=bucket.name, Key=PLACE.manifest_key(2))
+    done = ctl(bucket, "restore", QUEUE, "--server", broker.url(""))
+    assert "1 objects after window 1 that have no manifest" in done.stderr
+
+
 def test_ranges_losses_and_changed_lakes(broker, bucket):
     windows = [numbered(10 * k, 10) for k in range(3)]
     for k, records in enumerate(windows, 1):

@@ -74,6 +74,10 @@ Result<std::optional<Reader::Position>> search_base(qlog::QueueLogs& logs, LogId
 // may be read.
 std::optional<Reader::Offsets> Reader::with_base(const store::View& view, std::optional<Offsets> at) {
   if (!at || at->log_start == 0) return at;
+  // With readBeyondRetention the earlier offsets are in the lake, for a fetch as for a pop. The partition may
+  // still have a base, in which no record has survived.
+  if (at->first_readable < at->log_start) return at;
+
   const auto base = store::kBases.get(view, at->pid);
   if (!base || std::cmp_equal(base->start, at->log_start)) return at;
   at->base = std::make_shared<const store::BaseRow>(*base);

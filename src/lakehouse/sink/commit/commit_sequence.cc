@@ -102,6 +102,7 @@ void CommitSequence::restored(const Restored& restored) {
   intent_version_ = restored.intent_version;
   restored_at_us_ = context_.now_us();
   lost_ = restored.lost;
+  skipped_ = restored.skipped;
   if (restored.point.committed) pointer_ = *restored.point.committed;
   show_pointer();
   context_.schedule.filled_revision = 0;  // a redo may add objects with other columns
@@ -186,6 +187,7 @@ Task<std::optional<RunStop>> CommitSequence::write_start(std::int64_t t_start) {
 }
 
 Task<std::optional<RunStop>> CommitSequence::write_skipped(std::uint64_t records) {
+  skipped_ = records;
   const std::string key = loss_total_key(context_.sink.unit.sink, context_.queue, Loss::skipped);
   return fenced_put("kv skipped count", key, encode(LossCount{context_.queue, records}), std::nullopt);
 }
@@ -440,6 +442,8 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
     manifest.previous = pointer_.manifest;
   manifest.inventory = pointer_.inventory;
   manifest.abandoned = pointer_.abandoned;
+  if (context_.sink.calls.upgrade_complete())
+    manifest.records_skipped = std::max(skipped_, pointer_.records_skipped);
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
 
   const std::string key = manifest_key(spec.path, manifest.bounds.k);
@@ -610,6 +614,7 @@ Task<std::optional<RunStop>> CommitSequence::commit(CommitAction action) {
   next.records = manifest.records;
   next.bytes = manifest.bytes;
   next.dropped = false;
+  next.records_skipped = manifest.records_skipped;
   if (manifest.message_columns) next.message_columns = true;
   next.advance_columns(manifest.columns, manifest.misfits);
   if (const auto& window = manifest.decoding)

@@ -203,7 +203,8 @@ class CommitSequence {
   std::vector<ManifestObject> first_uploads_;
   Committed pointer_;  // the stored KV row of the queue's last commit; `k` is 0 if there is none
   LossCount lost_;
-  WindowFormat format_;  // file format of the window that this object last announced for upload
+  std::uint64_t skipped_ = 0;  // the stored count of skipped records
+  WindowFormat format_;        // file format of the window that this object last announced for upload
   // Decodes to JSON the binary values of the records that are about to be uploaded. Held from the
   // announcement of the upload in the KV store until the upload.
   std::optional<ValueDecoder> decoder_;

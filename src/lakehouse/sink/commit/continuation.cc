@@ -157,6 +157,7 @@ class Continuation {
       pointer_.misfits.clear();  // maintenance counts them again
     }
     pointer_.message_columns = last->message_columns;
+    pointer_.records_skipped = last->records_skipped;
     pointer_.inventory = last->inventory;
     pointer_.dropped = last->operation == Operation::drop;
     co_return std::nullopt;

@@ -70,11 +70,12 @@ struct PointerDocument {
   wire::Omitted<std::int64_t> unreported_from{};
   wire::Omitted<int> tree{};
   wire::Omitted<MisfitsDocument> tree_misfits{};
+  wire::Omitted<std::uint64_t> records_skipped{};
 };
 BOOST_DESCRIBE_STRUCT(PointerDocument, (),
                       (k, t_end, manifest, records, bytes, committed_at_ms, table, message_columns, columns,
                        inventory, maintained_k, expired_before, dropped, continued_k, abandoned, misfits,
-                       decoding, unreported_from, tree, tree_misfits))
+                       decoding, unreported_from, tree, tree_misfits, records_skipped))
 
 struct CountedRange {
   static constexpr bool kAllRequired = true;
@@ -277,6 +278,7 @@ std::string encode(const Committed& committed) {
   }
   if (committed.decoding != DecodingResult()) out.decoding = committed.decoding;
   out.unreported_from = committed.unreported_from;
+  if (committed.records_skipped > 0) out.records_skipped = committed.records_skipped;
 
   if (!committed.columns.is_tree()) {
     if (!committed.misfits.empty()) out.misfits = committed.misfits.counts_for(committed.columns);
@@ -326,7 +328,8 @@ Result<Committed> parse_committed(std::string_view json) {
                    .abandoned = in->abandoned.value_or(std::vector<AbandonedSpan>()),
                    .misfits = misfits,
                    .decoding = in->decoding.value_or(DecodingResult()),
-                   .unreported_from = in->unreported_from};
+                   .unreported_from = in->unreported_from,
+                   .records_skipped = in->records_skipped.value_or(0)};
 }
 
 bool is_abandoned(const std::vector<AbandonedSpan>& spans, std::int64_t ts) {

@@ -231,6 +231,7 @@ struct Committed {
   // The time (µs) from which the log may have records that the lake lacks and that no manifest reports as
   // lost yet. Set by `queenctl lake continue` after a restore from a backup; see sink/commit/continuation.h.
   std::optional<std::int64_t> unreported_from = {};
+  std::uint64_t records_skipped = 0;  // as in the last manifest
 
   // Switches to `next`, the user-defined columns of a new window, and adds that window's counts of values
   // that did not fit them. Does nothing if `next` is not a valid schema evolution.

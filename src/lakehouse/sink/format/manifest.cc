@@ -95,11 +95,12 @@ struct ManifestDocument {
   Omitted<std::string> inventory{};
   Omitted<std::vector<AbandonedSpan>> abandoned{};
   Omitted<DecodingResult> decoding{};
+  Omitted<std::uint64_t> records_skipped{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
                        bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
-                       writer, committed_at, operation, inventory, abandoned, decoding))
+                       writer, committed_at, operation, inventory, abandoned, decoding, records_skipped))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -193,6 +194,7 @@ Manifest maintenance_manifest(const MaintenanceIntent& intent, const Committed& 
   if (intent.operation == Operation::drop) return out;
 
   out.abandoned = pointer.abandoned;
+  out.records_skipped = pointer.records_skipped;
   // Use the user-defined columns that this maintenance commit asks for only if they are a valid schema
   // evolution of the committed ones. An upload of records may have committed newer columns since maintenance
   // read them.
@@ -225,6 +227,7 @@ std::string encode(const Manifest& manifest) {
   if (!manifest.inventory.empty()) out.inventory = manifest.inventory;
   if (!manifest.abandoned.empty()) out.abandoned = manifest.abandoned;
   if (manifest.decoding) out.decoding = *manifest.decoding;
+  if (manifest.records_skipped > 0) out.records_skipped = manifest.records_skipped;
   const std::string columns = lake::encode_columns(manifest.columns);
   if (manifest.columns != lake::Columns()) {
     out.columns = wire::raw(columns);
@@ -280,6 +283,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
   out.inventory = in->inventory.value_or("");
   if (in->abandoned) out.abandoned = *in->abandoned;
   if (in->decoding) out.decoding = *in->decoding;
+  out.records_skipped = in->records_skipped.value_or(0);
   if (!in->lost) return out;
   if (auto status = from_lost_entries(*in->lost, out.lost); !status) return status.error();
   return out;

@@ -60,6 +60,9 @@ struct Manifest {
   // backup.
   std::vector<AbandonedSpan> abandoned = {};
   std::optional<DecodingResult> decoding = {};
+  // The records of the queue that are older than the lake: they preceded the sink's starting point, or had
+  // been compacted. Every manifest repeats the count, because maintenance deletes the first ones.
+  std::uint64_t records_skipped = 0;
   bool operator==(const Manifest&) const = default;
 };
 

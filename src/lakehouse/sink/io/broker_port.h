@@ -181,6 +181,8 @@ class BrokerPort {
   virtual std::optional<std::string> why_no_trees() const { return std::nullopt; }
   // Returns, without blocking, whether every node of the cluster can read gzip-compressed Iceberg metadata.
   virtual bool reads_gzip_metadata() const { return true; }
+  // Returns, without blocking, whether the cluster has this build's data version.
+  virtual bool upgrade_complete() const { return true; }
 };
 
 }  // namespace queen::sink

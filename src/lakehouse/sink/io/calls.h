@@ -49,6 +49,7 @@ class BrokerCalls {
   // several S3 objects. That came with the same format version as gzipped Iceberg metadata, so the test is
   // the same.
   bool reads_checkpoint_parts() const { return reads_gzip_metadata(); }
+  bool upgrade_complete() const { return port_.upgrade_complete(); }
   Executor& executor() { return executor_; }
 
  private:

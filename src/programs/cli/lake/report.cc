@@ -71,6 +71,7 @@ std::string LakeReport::as_json() const {
       .add("records", records)
       .add("bytes", bytes)
       .add("recordsLost", lost)
+      .add("recordsSkipped", skipped)
       .time("from", begin)
       .time("to", end)
       .raw("table", table ? json_of(*table) : "null");

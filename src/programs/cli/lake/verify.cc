@@ -614,6 +614,7 @@ class LakeVerification {
     report_.records += manifest.records;
     report_.bytes += manifest.bytes;
     report_.lost += sink::count_of(manifest.lost);
+    report_.skipped = std::max(report_.skipped, manifest.records_skipped);
     if (!report_.begin) report_.begin = manifest.bounds.t_start;
     report_.end = std::max(report_.end.value_or(manifest.bounds.t_end), manifest.bounds.t_end);
   }
@@ -666,7 +667,7 @@ class LakeVerification {
     // Log records older than the lake count as skipped only if all rows were seen. With --from or expiry,
     // they may be in files that were not read, or have expired.
     const bool saw_all_rows = options_.from == INT64_MIN && pointer_ && pointer_->expired_before == 0;
-    report_.skipped = std::max(*skipped, saw_all_rows ? compare_->older() : 0);
+    report_.skipped = std::max({report_.skipped, *skipped, saw_all_rows ? compare_->older() : 0});
     return {};
   }
 

@@ -14,6 +14,7 @@
 #include "cli/lake/windows.h"
 #include "iceberg/file_names.h"
 #include "json/writer.h"
+#include "machine/model/system_namespaces.h"
 
 namespace queen::cli {
 namespace {
@@ -137,6 +138,38 @@ class LakeRestore {
       out_.note(
           fmt::format("The lake has grown since this restore began; --from {} restores the newer windows",
                       iso_micros(start_.last_end)));
+    if (last == windows_.last() && start_.last_end < options_.range.to)
+      if (auto listed = note_objects_without_manifest(); !listed) return listed;
+    return count_older(*first);
+  }
+
+  // Such objects are of an upload that has not finished, or of a window whose manifest has been lost.
+  Status note_objects_without_manifest() {
+    std::string example;
+    std::uint64_t objects = 0;
+    const Status listed =
+        bucket_.each_key(bucket_.data_prefix(), [&](const std::string& key, const s3::ObjectDetails&) {
+          if (sink::window_of_key(key) > windows_.last() && objects++ == 0) example = key;
+          return Status();
+        });
+    if (listed && objects > 0)
+      out_.note(
+          fmt::format("Leaving out {} objects after window {} that have no manifest, such as {}. Either "
+                      "their upload has not finished, or a manifest is missing",
+                      objects, windows_.last(), example));
+    return listed;
+  }
+
+  // Finds how many records the sink skipped, if the range begins with the lake's first window.
+  Status count_older(std::uint64_t first_window) {
+    const auto newest = windows_.read(windows_.last());
+    if (!newest && newest.error().code != Errc::corrupt) return newest.error();
+    if (newest) report_.older = std::max(report_.older, newest->records_skipped);
+    if (report_.older == 0) return {};
+
+    const auto oldest = windows_.first_ending_after(LakeTimeRange().from);
+    if (!oldest) return oldest.error();
+    if (first_window > *oldest) report_.older = 0;
     return {};
   }
 
@@ -150,6 +183,7 @@ class LakeRestore {
     if (auto checked = check_object_list(manifest); !checked) return checked;
     ++report_.windows;
     if (manifest.bounds.k >= start_.next.window) records_to_read_ += manifest.records;
+    report_.older = std::max(report_.older, manifest.records_skipped);
     report_.lost += sink::count_of(manifest.lost);
     for (const sink::LostRange& range : manifest.lost)
       if (report_.lost_ranges.size() < LakeRestoreReport::kLostRangesMax)
@@ -208,7 +242,7 @@ class LakeRestore {
         client_.send({.path = fmt::format("/api/v1/lake/queues/{}/windows?limit=1&before={}",
                                           percent_encode_name(options_.into), k + 1)});
     if (!response) return response.error();
-    if (response->status == 404) return {};  // the tenant has no sink
+    if (response->status == 404) return check_not_mirrored_earlier(*manifest);  // the tenant has no sink
     if (!response->ok()) return failure_of(*response);
     const JsonView committed(response->body);
     const auto is_same = [&](const JsonView& window) {
@@ -220,6 +254,25 @@ class LakeRestore {
     if (std::ranges::none_of(committed["windows"].elements(), is_same) &&
         std::ranges::none_of(committed["unreadable"].elements(), may_be_same))
       return {};
+    return already_mirrored(k);
+  }
+
+  // A sink that is turned off continues the lake from its commit pointer once it is turned on. `first` is the
+  // first window to restore.
+  Outcome check_not_mirrored_earlier(const sink::Manifest& first) const {
+    const std::string key = sink::committed_key(first.sink, options_.into);
+    const auto row = client_.call(
+        {.path = fmt::format("/api/v1/kv/{}/{}", machine::kSinkNamespace, percent_encode_name(key))});
+    if (!row) return row.error();
+    const auto pointer = sink::parse_committed(JsonView(*row)["value"].json());
+    if (!pointer || pointer->k < first.bounds.k) return {};
+
+    const auto last = windows_.read(pointer->k);
+    if (!last && last.error().code != Errc::corrupt) return lake_failure(last.error());
+    return last && last->bounds.t_end == pointer->t_end ? already_mirrored(first.bounds.k) : Outcome();
+  }
+
+  Outcome already_mirrored(std::uint64_t k) const {
     return {
         Exit::user,
         fmt::format("the broker's sink has already mirrored window {} of queue {}, so the restored records "
@@ -322,6 +375,11 @@ std::string LakeRestoreReport::as_text() const {
   if (earlier > 0) text += fmt::format("; {} were restored earlier", earlier);
   if (skipped > 0) text += fmt::format("; {} were skipped as duplicates", skipped);
   if (erased > 0) text += fmt::format("; {} were left out as erased", erased);
+  if (older > 0)
+    text += fmt::format(
+        "\nThe lake lacks {} older records, which the sink skipped when it began the queue: they were "
+        "compacted, or preceded its starting point. Only a backup can restore them",
+        older);
   if (lost > 0) text += fmt::format("\n{} records never reached the lake, including:", lost);
   for (const sink::LostRange& range : lost_ranges)
     text +=
@@ -335,6 +393,7 @@ std::string LakeRestoreReport::as_json() const {
   out.open('{').name("queue").text(into).name("dryRun").boolean(dry_run).name("windows").number(windows);
   out.name("restored").number(restored).name("restoredEarlier").number(earlier);
   if (erased > 0) out.name("erased").number(erased);
+  if (older > 0) out.name("recordsSkipped").number(older);
   out.name("skipped").number(skipped).name("recordsLost").number(lost).name("lost").open('[');
   for (const sink::LostRange& range : lost_ranges) {
     out.open('{').name("partition").text(range.partition);

@@ -34,6 +34,7 @@ struct LakeRestoreReport {
   // what the windows declare lost.
   std::uint64_t restored = 0, skipped = 0, earlier = 0, lost = 0;
   std::uint64_t erased = 0;                       // left out by this run
+  std::uint64_t older = 0;                        // that the sink skipped when it began the queue
   std::vector<sink::LostRange> lost_ranges = {};  // the first ones
 
   std::string as_text() const;
