@@ -4,12 +4,15 @@ import contextlib
 import json
 import random
 import re
+import subprocess
 import time
 
 import pytest
 
 from backups import back_up, restore
 from cluster import Cluster
+from ctl_runner import Ctl
+from harness import QUEENCTL
 from history import HISTORY, configure_history, empty_the_log
 from kafka_support import start_kafka
 from postgres import (
@@ -520,6 +523,21 @@ def test_cdc_applies_each_kind_of_event(broker, database):
     database.sql("UPDATE t SET own = 'kept' WHERE id = 3")
     push(broker, "q", event("u", 2, after={"n": 3}, before={"id": 3}, unchanged=["large"]))
     wait_rows(database, "TABLE t ORDER BY id", [(1, 1, "L1", "default"), (2, 3, "L3", "kept")])
+
+
+@pytest.mark.parametrize(
+    "queue,group", [("orders $(echo x); eu", "it's `echo y`"), ("--yes", "-g"), ("++", "two\nlines")]
+)
+def test_the_remedy_for_a_held_partition_can_be_pasted(broker, database, queue, group):
+    database.sql("CREATE TABLE t (id int PRIMARY KEY, n smallint)")
+    push(broker, queue, *(event("u", 1, after={"n": n}) for n in (77777, 3)), partition="p")
+    start_sink(broker, database, queue=queue, consumerGroup=group, table="t", mode="cdc", progressTable='"user".done')
+
+    message = wait_error(broker, "out", "statement")["message"]
+    lookup, skip = re.search("with `(.*)`, and run `(.*)`$", message, re.S).groups()
+    script = 'queenctl() { "$0" "$1" "$2" --yes "${@:3}"; }\n' + skip.replace("PARTITION", database.value(lookup))
+    subprocess.run(["bash", "-c", script, QUEENCTL], env=Ctl(broker.url("")).env, check=True)
+    wait_rows(database, "TABLE t", [(1, 3)])
 
 
 @full
