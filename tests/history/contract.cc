@@ -247,7 +247,7 @@ struct Contract::Target {
 
 namespace {
 
-constexpr std::string_view kLease = "lease", kUnresolvable = "unresolvable";
+constexpr std::string_view kLease = "lease", kUnresolvable = "unresolvable", kCommitted = "already committed";
 
 int precedence(AckStatus status) {
   return status == AckStatus::dlq ? 3 : status == AckStatus::failed ? 2 : status == AckStatus::retry ? 1 : 0;
@@ -354,8 +354,16 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
     if (!cursor.settled || cursor.settled->id != target.lease_id) return expect_all(kLease);
     for (const std::size_t item : target.items) {  // a retried ack
       const bool inside = find(ids[item], cursor.settled->first, cursor.settled->last).has_value();
+      const bool dead = std::ranges::any_of(of_current_groups_, [&](const auto& row) {
+        const DeadLetter& one = row.first;
+        return one.pid == target.pid && one.group == ack.group && one.offset >= cursor.settled->first &&
+               one.offset <= cursor.settled->last &&
+               messages[static_cast<std::size_t>(one.offset)].id == ids[item];
+      });
+      const bool completes = ack.items[item].status == AckStatus::completed;
       const auto& got = outcome.items[item];
-      if (got.success != inside || (inside && !got.lease_released))
+      if (got.success != (inside && (completes || dead)) || got.dlq != (got.success && !completes) ||
+          (inside && !got.lease_released))
         return "a retried ack has a different outcome";
     }
     return {};
@@ -389,10 +397,12 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
       want.dlq = ack.items[item].status != AckStatus::completed &&
                  std::find(settled.dead_lettered.begin(), settled.dead_lettered.end(), offset->second) !=
                      settled.dead_lettered.end();
-    else if (ack.items[item].status == AckStatus::completed && find(ids[item], 0, committed))
+    else if (!find(ids[item], 0, committed))
+      want.error = kUnresolvable;
+    else if (ack.items[item].status == AckStatus::completed)
       want.noop = true;
     else
-      want.error = kUnresolvable;
+      want.error = kCommitted;
     if (auto text = compare(outcome.items[item], want, settled.released); !text.empty())
       return fmt::format("{} (item {} of id {})", text, item, ids[item]);
   }

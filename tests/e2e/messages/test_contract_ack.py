@@ -100,14 +100,30 @@ def test_acking_an_earlier_message_after_a_later_one_is_a_noop(broker):
 
 
 @pytest.mark.parametrize("status", ["failed", "retry", "dlq"])
-def test_a_nack_behind_the_cursor_is_unresolvable(broker, status):
+def test_a_nack_behind_the_cursor_is_told_that_the_message_is_completed(broker, status):
     got = leased(broker)
     ack_by_id(broker, got, [("b", "completed")])
     row = ack_by_id(broker, got, [("a", status)])[0]
     assert row["success"] is False
-    assert "unresolvable" in row["error"]
+    assert "it was completed" in row["error"]
     assert row["leaseReleased"] is False
     assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
+
+
+@pytest.mark.parametrize("status", ["failed", "retry", "dlq"])
+def test_a_nack_after_the_last_ack_of_a_lease_is_told_that_the_message_is_completed(broker, status):
+    got = leased(broker)
+    assert ack_by_id(broker, got, [("c", "completed")])[0]["leaseReleased"] is True
+    row = ack_by_id(broker, got, [("a", status)])[0]
+    assert row["success"] is False
+    assert "it was completed" in row["error"]
+
+
+def test_only_the_nack_that_made_a_dead_letter_can_be_repeated(broker):
+    got = leased(broker)
+    first = ack_by_id(broker, got, [("a", "dlq"), ("c", "completed")])
+    assert ack_by_id(broker, got, [("a", "dlq"), ("c", "completed")]) == first
+    assert ack_by_id(broker, got, [("b", "dlq")])[0]["success"] is False
 
 
 def test_an_ack_without_a_lease_id_keeps_the_lease(broker):

@@ -17,6 +17,9 @@ namespace {
 constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
+constexpr std::string_view kAlreadySettled =
+    "the message is already committed: it was completed or given up, so it gets no retry and no dead letter; "
+    "an ack also completes the earlier messages of its partition, so report failures first";
 constexpr std::string_view kNoCopy =
     "the dead letters were not all copied from the log or the lake; repeat the acknowledgment, with fewer "
     "messages";
@@ -251,13 +254,12 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
 }
 
 // Sets the outcome of each ack item. An item succeeds if its message was found after the cursor, succeeds as
-// a no-op if it repeats an earlier ack, and fails otherwise.
+// a no-op if it completes a message again, and fails otherwise.
 void set_item_outcomes(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
                        const Settlement& settlement) {
   std::vector<std::size_t> unresolved;
   for (std::size_t i = 0; i < offsets.size(); ++i)
-    if (!offsets[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
-      unresolved.push_back(i);
+    if (!offsets[i]) unresolved.push_back(i);
   const std::vector<bool> finished =
       unresolved.empty() ? std::vector<bool>() : finished_before(context.cycle, target, unresolved);
 
@@ -269,9 +271,12 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
     if (out.success)
       out.dlq = item.status != AckStatus::completed &&
                 std::ranges::binary_search(settlement.dead_lettered, *offsets[i], {}, &ResolvedAck::offset);
-    else if (!finished.empty() && finished[i])
+    else if (!finished[i])
+      out.error = kUnresolvable;
+    else if (item.status == AckStatus::completed)
       out.success = out.noop = true;
-    if (!out.success) out.error = kUnresolvable;
+    else
+      out.error = kAlreadySettled;
   }
 
   // An ack item whose message was not found may repeat an earlier ack of a message whose transaction id is no
@@ -280,23 +285,57 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
   for (const std::size_t i : unresolved)
-    if (!finished[i]) look_back.items.push_back(target.items[i]);
+    if (!finished[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
+      look_back.items.push_back(target.items[i]);
   if (!look_back.items.empty()) context.out.look_back.push_back(std::move(look_back));
 }
 
-// Handles a client's retry of an ack that had completed its batch and released the lease, by reporting
-// success for its items again. Returns false if the ack is no such retry, or `context.retries` forbids them.
+// Returns the hashes of the transaction ids of the group's dead letters from a released lease, sorted.
+std::vector<Bytes> dead_letters_of_lease(const AckContext& context, const AckTarget& target,
+                                         const store::ReleasedLease& lease) {
+  const View& view = context.cycle.view;
+  std::vector<Bytes> hashes;
+  const auto add = [&](const store::DlqByPosKey& at, const std::vector<Uuid>& ids) {
+    if (at.offset > lease.last) return false;
+    for (const Uuid& id : ids) {
+      const auto found = store::kDlq.find(view, {target.queue.tenant, target.queue.name, id});
+      if (!found) continue;
+      const auto dead_letter = store::kDlq.row_of<store::DeadLetterHead>(*found);
+      context.cycle.budget->add_searched_ids(1 + dead_letter.transaction_id.size() / kHashBytes);
+      if (is_of_current_group(view, dead_letter))
+        hashes.emplace_back(xxh3_128(dead_letter.transaction_id).view());
+    }
+    return true;
+  };
+  const std::string_view group = target.group.name.view();
+  store::kDlqByPos.each(view, store::kDlqByPos.prefix(target.pid, group),
+                        store::kDlqByPos.key(target.pid, group, lease.first), add);
+
+  std::ranges::sort(hashes);
+  return hashes;
+}
+
+// Handles an ack whose lease was released with all its messages committed, which is usually a client's retry.
+// Its items succeed again, except for a failure that no dead letter shows: that message has been completed.
+// Returns false if the lease is another, or `context.retries` forbids retries.
 bool accept_retried_ack(const AckContext& context, const AckTarget& target) {
   const auto& released = target.cursor.released;
   if (context.retries == AckRetries::rejected || !released || released->worker != target.lease) return false;
   const auto offsets = resolve_between(context.cycle, target, released->first, released->last);
+  std::optional<std::vector<Bytes>> dead_letters;  // read for the first failure
   for (std::size_t i = 0; i < offsets.size(); ++i) {
+    const AckItem& item = context.ack.items[target.items[i]];
     AckItemOutcome& out = context.out.items[target.items[i]];
     // An item of a retried ack succeeds if its transaction id is in the batch that the first ack released. If
     // that batch begins before the oldest id that is still remembered, as returned dead letters can, the id
     // might not be found, so the matching lease id suffices.
     out.success = out.lease_released = offsets[i] || released->first < target.partition.txns_start;
     if (!out.success) out.error = kUnresolvable;
+    if (!out.success || item.status == AckStatus::completed) continue;
+
+    if (!dead_letters) dead_letters = dead_letters_of_lease(context, target, *released);
+    out.success = out.dlq = std::ranges::binary_search(*dead_letters, Bytes(item.hash.view()));
+    if (!out.success) out.error = kAlreadySettled;
   }
   return true;
 }

@@ -22,7 +22,7 @@ struct Row {
   bool lease_kept;
   std::uint32_t counter;
   std::vector<std::string> dead_lettered;
-  std::string last;  // expected outcome of the last call: "", "noop" or "unresolvable"
+  std::string last;  // expected outcome of the last call: "", "noop", "settled" or "unresolvable"
 };
 
 constexpr AckStatus kOk = AckStatus::completed;
@@ -75,7 +75,9 @@ const std::vector<Row> kTable = {
     {"unknown", 3, true, true, {{{"x", kOk}}}, -1, true, 0, {}, "unresolvable"},
     {"without_lease", 3, true, false, {{{"b", kOk}}}, 1, true, 0, {}, ""},
     {"then_behind", 3, true, true, {{{"b", kOk}}, {{"a", kOk}}}, 1, true, 0, {}, "noop"},
-    {"then_behind_failed", 3, true, true, {{{"b", kOk}}, {{"a", kFailed}}}, 1, true, 0, {}, "unresolvable"},
+    {"then_behind_failed", 3, true, true, {{{"b", kOk}}, {{"a", kFailed}}}, 1, true, 0, {}, "settled"},
+    {"failed_after_release", 3, true, true, {{{"c", kOk}}, {{"a", kFailed}}}, 2, false, 0, {}, "settled"},
+    {"dlq_repeated", 3, true, true, {{{"c", kDlq}}, {{"c", kDlq}}}, 2, false, 0, {"c"}, ""},
 };
 
 class AckTable : public ::testing::TestWithParam<Row> {};
@@ -114,7 +116,8 @@ TEST_P(AckTable, ProducesExpectedCursorAndOutcomes) {
   for (std::size_t i = 0; i < out.items.size(); ++i) {
     const AckItemOutcome& item = out.items[i];
     const std::string& id = row.calls.back()[i].id;
-    EXPECT_EQ(item.success, row.last != "unresolvable");
+    EXPECT_EQ(item.success, row.last.empty() || row.last == "noop");
+    EXPECT_EQ(item.error.find("it was completed") != std::string::npos, row.last == "settled");
     EXPECT_EQ(item.noop, row.last == "noop");
     EXPECT_EQ(item.lease_released, !row.lease_kept);
     EXPECT_EQ(item.dlq, std::find(dead_lettered.begin(), dead_lettered.end(), id) != dead_lettered.end());

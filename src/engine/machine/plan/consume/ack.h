@@ -25,7 +25,8 @@
 // entry as the cursor that passes its message, so a crash cannot lose it.
 //
 // A client repeats an ack whose response it has lost. The cursor therefore remembers the last lease that was
-// completed, and a `completed` item that is found shortly before the cursor succeeds without an effect.
+// completed, and a `completed` item that is found shortly before the cursor succeeds without an effect. A
+// failure of such a message succeeds only if its dead letter exists, or the client would count on a retry.
 #pragma once
 
 #include <cstdint>
