@@ -35,7 +35,9 @@ queen_add_module(machine
   model/control_entry.cc
   model/decimal.cc
   model/effects.cc
+  model/encryption.cc
   model/mirrors.cc
+  model/numbered_topic.cc
   model/out_of_line.cc
   model/queue_options.cc
   model/retention_policy.cc

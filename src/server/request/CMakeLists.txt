@@ -4,7 +4,8 @@ queen_add_module(request
   derived_labels.cc
   key_names.cc
   names.cc
-  request_policy.cc)
+  request_policy.cc
+  topic_placement.cc)
 target_link_libraries(queen_request PUBLIC queen_auth queen_broker queen_http queen_json PRIVATE queen_wire)
 
 if(BUILD_TESTING)

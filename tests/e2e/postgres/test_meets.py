@@ -645,6 +645,20 @@ def test_a_sink_writes_the_plaintext_of_an_encrypted_queue(make_broker, shop):
     assert envelopes.files_with(broker, secret) == []
 
 
+def test_a_source_goes_on_encrypting_after_its_queue_is_deleted(make_broker, shop):
+    broker = make_broker(QUEEN_ENCRYPTION_KEY=secrets.token_hex(32)).start()
+    secret = secrets.token_hex(8)
+    configure(broker, "orders", encryptionEnabled=True)
+    start_source(broker, shop)
+
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    insert(shop, 1, 1, secret)
+
+    wait_ids(broker, 1)
+    broker.terminate()
+    assert envelopes.files_with(broker, secret) == []
+
+
 def key_states(broker) -> dict[str, str]:
     return {key["keyId"]: key["state"] for key in broker.get("/api/v1/system/encryption-keys").json()["keys"]}
 
@@ -858,4 +872,19 @@ def test_a_share_group_reads_every_layout(make_broker, shop, layout):
             events += [json.loads(record.value()) for record in receive(consumer)]
 
     for key in range(1, 6):
+        assert [event["op"] for event in events if event["key"] == {"id": key}] == ["c", "d"]
+
+
+@pytest.mark.parametrize("layout", ["key", "single", {"hash": 4}], ids=["key", "single", "hash"])
+def test_every_layout_reaches_the_consumers_of_a_numbered_topic(make_broker, shop, layout):
+    kafka = start_kafka(make_broker)
+    kafka.topic(2, name="orders")
+    start_source(kafka.queen, shop, layout)
+    insert(shop, 11, 20)
+    shop.sql("DELETE FROM orders")
+    wait_status(kafka.queen, "in", lambda status: status["messages"] == 20)
+
+    events = [record["payload"] for number in "01" for record in kafka.queen.fetch_all("orders", number)]
+
+    for key in range(11, 21):
         assert [event["op"] for event in events if event["key"] == {"id": key}] == ["c", "d"]

@@ -439,7 +439,7 @@ def test_without_a_key_an_encrypted_queue_rejects_new_timers_and_holds_pending_o
     assert peek(broker, "k")["found"] is False
     assert peek(broker, "before")["found"] is True
 
-    configure(broker, "due", encryptionEnabled=False)
+    assert broker.post("/api/v1/configure", {"queue": "due", "endEncryption": True}).ok
     clock.advance(2)
     assert wait_ids(broker, 1) == ["txn-before"]
 

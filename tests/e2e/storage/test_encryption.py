@@ -4,6 +4,8 @@ import base64
 import json
 import time
 
+import pytest
+
 from api_errors import status_and_code
 from envelopes import decrypt, files_with, stored_envelopes
 from queue_ops import dead_letters, push, stored_payloads
@@ -19,7 +21,8 @@ def keyed(make_broker, name="data", key=KEY, **settings):
 
 
 def set_encryption(broker, queue, on=True, **options):
-    response = broker.post("/api/v1/configure", {"queue": queue, "options": {"encryptionEnabled": on, **options}})
+    body = {"queue": queue, "options": {"encryptionEnabled": on, **options}, "endEncryption": not on}
+    response = broker.post("/api/v1/configure", body)
     assert response.status_code in (200, 201), response.text
 
 
@@ -279,3 +282,68 @@ def test_enabling_encryption_during_concurrent_pushes(make_broker):
         rows = broker.get("/api/v1/messages", queue="turns", partition=f"w{n}", limit=1000).json()["messages"]
         assert all(m["isEncrypted"] for m in rows if m["offset"] > marks[n])
         assert all(record["payload"] == payload(n) for record in broker.fetch_all("turns", f"w{n}"))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"options": {"encryptionEnabled": False}}, {"options": {"encryptionEnabled": None}}, {"mode": "replace"}],
+    ids=["false", "null", "replace"],
+)
+def test_a_default_keeps_encryption_and_the_response_says_so(make_broker, change):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault")
+
+    response = broker.post("/api/v1/configure", {"queue": "vault", **change}).json()
+    push_marked(broker, "vault", 1)
+
+    assert response["options"]["encryptionEnabled"] is True
+    assert ["endEncryption" in warning for warning in response["warnings"]] == [True]
+    assert broker.terminate() == 0
+    assert_nowhere(broker, MARK)
+
+
+def test_ending_and_enabling_encryption_at_once_is_refused(broker):
+    body = {"queue": "vault", "endEncryption": True, "options": {"encryptionEnabled": True}}
+    assert status_and_code(broker.post("/api/v1/configure", body)) == (400, "bad_request")
+
+
+def delete(broker, queue):
+    assert broker.session.delete(broker.url(f"/api/v1/resources/queues/{queue}")).json()["existed"]
+
+
+def is_encrypted(broker, queue):
+    return broker.get(f"/api/v1/resources/queues/{queue}").json().get("options", {}).get("encryptionEnabled")
+
+
+@pytest.mark.parametrize(
+    "create",
+    [
+        lambda broker: push_marked(broker, "vault", 1),
+        lambda broker: broker.pop("vault", consumerGroup="g"),
+        lambda broker: broker.post("/api/v1/timers", [timer("vault", json.dumps(MARK))]),
+        lambda broker: broker.post("/api/v1/configure", {"queue": "vault"}),
+    ],
+    ids=["push", "pop", "timer", "configure"],
+)
+def test_a_deleted_queue_is_encrypted_when_it_is_created_again(make_broker, create):
+    broker = keyed(make_broker).start()
+    set_encryption(broker, "vault")
+    delete(broker, "vault")
+
+    create(broker)
+
+    assert wait_until(lambda: is_encrypted(broker, "vault"), lambda on: on is not None) is True
+    push_marked(broker, "vault", 2)
+    assert broker.terminate() == 0
+    assert_nowhere(broker, MARK)
+
+
+def test_encryption_that_was_ended_does_not_return_with_a_deletion(make_broker):
+    broker = keyed(make_broker).start()
+    for on in (True, False):
+        set_encryption(broker, "vault", on)
+        delete(broker, "vault")
+
+    push_marked(broker, "vault", 1)
+
+    assert is_encrypted(broker, "vault") is False

@@ -87,8 +87,11 @@ export const getThroughput = (signal: AbortSignal, minutes: number, queue?: stri
   });
 
 /** Creates the queue if it does not exist. Options that are not given keep their values. */
+// `options` has only what the user has edited and confirmed, so a false here is meant.
 export const configureQueue = (queue: string, options: Options) =>
-  request('POST', 'api/v1/configure', { body: { queue, options } });
+  request('POST', 'api/v1/configure', {
+    body: { queue, options, ...(options.encryptionEnabled === false && { endEncryption: true }) },
+  });
 
 export const deleteQueue = (queue: string) => request('DELETE', path`api/v1/resources/queues/${queue}`);
 

@@ -9,6 +9,7 @@
 #include "base/text.h"
 #include "broker/pipeline/key_activation.h"
 #include "crypto/payload_cipher.h"
+#include "machine/model/encryption.h"
 #include "qlog/format/record.h"
 #include "query/dead_letter_payload.h"
 #include "query/state/encryption_keys.h"
@@ -265,10 +266,9 @@ struct DueSearch {
     const auto [at, fresh] = states.try_emplace(name);
     if (!fresh) return at->second;
     const auto backlog = store::bounded_backlog(view, name.first, name.second);
-    const store::Queue* queue = view.find_queue(name.first, name.second);
     return at->second = {.is_held = query::may_lack_erasures(view, name.first, name.second, restored_at),
                          .room = backlog ? backlog->room() : INT64_MAX,
-                         .encrypts = queue != nullptr && queue->row && queue->row->encryption_enabled};
+                         .encrypts = machine::is_encrypted(view, name.first, name.second)};
   }
 
   // Adds to `step` the due timers of the queue `only` or, if that is null, of all queues that are not listed

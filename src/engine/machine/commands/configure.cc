@@ -4,6 +4,7 @@
 #include <boost/describe/enum_from_string.hpp>
 
 #include "base/strings.h"
+#include "machine/model/encryption.h"
 #include "machine/model/queue_options.h"
 #include "machine/model/retention_policy.h"
 #include "machine/model/sink_keys.h"
@@ -105,6 +106,10 @@ std::optional<RequestError> check_options(const store::View& view, const Configu
   const store::QueueRow defaults;
   store::QueueRow asked;
   if (auto error = set_options(asked, configure)) return error;
+  if (configure.ends_encryption && asked.encryption_enabled)
+    return RequestError{ErrorCode::bad_request, "endEncryption contradicts encryptionEnabled; leave one out"};
+  if (configure.ends_encryption)
+    if (auto error = detail::require_data_version(view, "endEncryption", kDataVersion)) return error;
   if (!configure.group.empty())
     return detail::require_data_version(view, "the limits of a group", kPacedDeliveryVersion);
   for (const QueueOption& option : kQueueOptions)
@@ -250,6 +255,9 @@ RequestResult<ConfigureOutcome> plan(Cycle& cycle, const Command& command,
   const auto* old = queue_row(cycle.view, command.tenant, configure.queue);
   store::QueueRow row = row_to_configure(old, configure, cycle.now);
   if (auto error = set_options(row, configure)) return *std::move(error);
+  row.encryption_enabled =
+      !configure.ends_encryption &&
+      (row.encryption_enabled || is_encrypted(cycle.view, command.tenant, configure.queue));
   deactivate_unsupported(cycle.view, row);
   if (const std::string_view conflict = conflict_of(row); !conflict.empty())
     return RequestError{ErrorCode::bad_request, std::string(conflict)};

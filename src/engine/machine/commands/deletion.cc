@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "machine/model/system_namespaces.h"
 #include "machine/model/tenant_rows.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
@@ -24,6 +25,19 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
     return ids.size() < limit;
   });
   return ids;
+}
+
+// Records whether a queue that is being deleted is encrypted, for the next queue of its name.
+void pass_on_encryption(Cycle& cycle, const std::string& tenant, const std::string& queue, bool encrypted) {
+  if (!upgrade_complete(static_cast<std::uint32_t>(data_version(cycle.view)))) return;
+  if (encrypted == store::kKv.contains(cycle.view, {tenant, kEncryptedNamespace, queue})) return;
+  if (!encrypted) return cycle.emit(KvDelete{tenant, std::string(kEncryptedNamespace), queue});
+
+  store::KvRow row;
+  row.value = "true";
+  row.version = cycle.allocate_kv_version();
+  row.created = row.updated = cycle.now;
+  cycle.emit(KvPut{tenant, std::string(kEncryptedNamespace), queue, std::move(row)});
 }
 
 // Plans one step of deleting all rows of a tenant. No progress is stored: each step deletes from the first
@@ -143,6 +157,7 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   const std::uint64_t queue = store::queue_hash(command.tenant, body.queue);
 
   if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= step) {
+    pass_on_encryption(cycle, command.tenant, body.queue, row->encryption_enabled);
     cycle.hints.reopen(queue);
     prepare_removal(cycle, pids);
     cycle.emit(QueueDelete{command.tenant, body.queue});

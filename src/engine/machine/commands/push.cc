@@ -35,6 +35,8 @@
 
 #include "base/table_hash.h"
 #include "machine/model/effects.h"
+#include "machine/model/encryption.h"
+#include "machine/model/numbered_topic.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/implicit_queue.h"
 #include "machine/plan/prefetch.h"
@@ -55,17 +57,21 @@ struct PushQueue {
   std::uint64_t hash = 0;
   bool has_row = false, encrypted = false;
   std::int64_t dedup_window_us = 0;
+  std::optional<NumberedTopic> topic = {};
 };
 
 PushQueue push_queue(const Cycle& cycle, std::string_view tenant, std::string_view name) {
   const store::Queue* queue = cycle.view.find_queue(tenant, name);
-  if (queue == nullptr) return {.id = {}, .hash = store::queue_hash(tenant, name)};
-  if (!queue->row) return {.id = queue->id, .hash = queue->hash};
+  if (queue == nullptr || !queue->row)
+    return {.id = queue != nullptr ? queue->id : store::QueueId{},
+            .hash = store::queue_hash(tenant, name),
+            .encrypted = is_encrypted(cycle.view, tenant, name)};
   return {.id = queue->id,
           .hash = queue->hash,
           .has_row = true,
           .encrypted = queue->row->encryption_enabled,
-          .dedup_window_us = queue->row->dedup_window_seconds * kSecondUs};
+          .dedup_window_us = queue->row->dedup_window_seconds * kSecondUs,
+          .topic = NumberedTopic::find(cycle.view, tenant, name)};
 }
 
 // A batch of a push, with the queue and partition that it goes to.
@@ -76,6 +82,11 @@ struct Target {
   const PushQueue& queue;
   std::optional<Pid> pid = {};
   std::optional<store::Partition> partition = {};
+
+  std::string_view partition_name() const {
+    const std::string_view given = batch.partition;
+    return queue.topic && given == NumberedTopic::kUnnamed ? NumberedTopic::kFirst : given;
+  }
 };
 
 std::uint16_t bucket_of(std::string_view tenant, std::string_view queue, std::string_view partition) {
@@ -160,8 +171,7 @@ void release_dropped_bytes(const PushCommand& push, const PushOutcome& out, std:
 // unique in the command.
 void create_queue(Cycle& cycle, const Command& command, std::string_view queue, std::size_t ordinal) {
   const Uuid uuid = derived_uuid(command.request_id, "queue", ordinal);
-  cycle.emit(
-      QueueUpsert{command.tenant, std::string(queue), implicit_queue(command, queue, uuid, cycle.now)});
+  cycle.emit(QueueUpsert{command.tenant, std::string(queue), implicit_queue(cycle, command, queue, uuid)});
 }
 
 Uuid partition_uuid(const Command& command, std::size_t ordinal) {
@@ -172,7 +182,7 @@ Uuid partition_uuid(const Command& command, std::size_t ordinal) {
 void create_missing(Cycle& cycle, Target& target) {
   if (!target.queue.has_row) create_queue(cycle, target.command, target.batch.queue, target.ordinal);
   if (target.partition) return;
-  target.pid = create_partition(cycle, target.command, target.batch.queue, target.batch.partition,
+  target.pid = create_partition(cycle, target.command, target.batch.queue, target.partition_name(),
                                 partition_uuid(target.command, target.ordinal));
   target.partition.emplace().created_at = std::max(cycle.now, cycle.partition_created_min);
 }
@@ -192,7 +202,7 @@ Append next_append_of(const Cycle& cycle, Pid pid, const store::Partition& parti
 void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcome& out) {
   create_missing(cycle, target);
   Append append = next_append_of(cycle, *target.pid, *target.partition, kept);
-  append.bucket = bucket_of(target.command.tenant, target.batch.queue, target.batch.partition);
+  append.bucket = bucket_of(target.command.tenant, target.batch.queue, target.partition_name());
   if (const PushBatch& batch = target.batch; kept == batch.items()) {
     append.hashes = batch.hashes;
     append.payload = stored_payload(batch);
@@ -210,7 +220,7 @@ void store_items(Cycle& cycle, Target& target, std::size_t kept, PushBatchOutcom
   INVARIANT(append.hashes.size() == kept * kHashBytes, "{} bytes of hashes for {} messages",
             append.hashes.size(), kept);
 
-  index_times(cycle, append, target.batch.partition, *target.partition, target.batch.times);
+  index_times(cycle, append, target.partition_name(), *target.partition, target.batch.times);
   cycle.emit(std::move(append));
 }
 
@@ -223,7 +233,7 @@ void plan_batch(Cycle& cycle, Target target, std::uint64_t bytes_max, PushBatchO
 
   out.items.resize(batch.items());
   out.queue_id = target.queue.hash;
-  target.pid = cycle.view.find_partition(target.queue.id, batch.partition);
+  target.pid = cycle.view.find_partition(target.queue.id, target.partition_name());
   if (target.pid) target.partition = cycle.view.partition(*target.pid);
 
   if (batch.weight() > bytes_max) {
@@ -323,9 +333,11 @@ RequestResult<PushOutcome> plan(Cycle& cycle, const Command& command, const Push
     return queue;
   };
 
-  // Reject the whole push rather than store plaintext in an encrypted queue.
+  // Reject the whole push rather than store plaintext in an encrypted queue, or a message that nobody reads.
   for (const PushBatch& batch : push.batches) {
-    if (!batch.encrypted && resolve(batch).encrypted) return plaintext_error(batch.queue);
+    const PushQueue& to = resolve(batch);
+    if (to.encrypted && !batch.encrypted) return plaintext_error(batch.queue);
+    if (auto error = to.topic ? to.topic->check(batch.partition) : std::nullopt) return *std::move(error);
   }
 
   PushOutcome out;

@@ -4,6 +4,8 @@
 #include <limits>
 
 #include "machine/model/effects.h"
+#include "machine/model/encryption.h"
+#include "machine/model/numbered_topic.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/implicit_queue.h"
 #include "store/typed/backlog.h"
@@ -125,8 +127,7 @@ class TimerFirePlanner {
   // plaintext. The timer is then skipped, and the broker encrypts its message at the next attempt.
   bool lacks_encryption(const TimerFireCommand::Timer& timer, const store::TimerRow& row) const {
     if (row.encrypted || fire_.push.batches[timer.batch].encrypted) return false;
-    const store::QueueRow* queue = queue_row(cycle_.view, command_.tenant, timer.queue);
-    return queue != nullptr && queue->encryption_enabled;
+    return is_encrypted(cycle_.view, command_.tenant, timer.queue);
   }
 
   // Counts one more fired timer against the queue's maxSize. Returns false if there is no room for it; the
@@ -164,6 +165,9 @@ class TimerFirePlanner {
     PushBatch& batch = push_.batches.emplace_back();
     batch.queue = from.queue;
     batch.partition = from.partition;
+    // The queue may have become a topic since the timers were scheduled.
+    if (const auto topic = NumberedTopic::find(cycle_.view, command_.tenant, from.queue))
+      batch.partition = topic->partition_for(from.partition);
     // Bypass the push's check for plaintext in an encrypted queue; each timer has been checked already.
     batch.encrypted = true;
     batch.times = from.times;
@@ -277,9 +281,10 @@ class TimerFirePlanner {
 
 RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const TimersCommand& timers) {
   for (const TimerOp& op : timers.ops) {
-    if (op.kind != TimerOp::Kind::schedule || op.encrypted) continue;
-    const auto* queue = queue_row(cycle.view, command.tenant, op.queue);
-    if (queue && queue->encryption_enabled)
+    if (op.kind != TimerOp::Kind::schedule) continue;
+    if (const auto topic = NumberedTopic::find(cycle.view, command.tenant, op.queue))
+      if (auto error = topic->check(op.partition)) return *std::move(error);
+    if (!op.encrypted && is_encrypted(cycle.view, command.tenant, op.queue))
       return RequestError{
           ErrorCode::encryption_required,
           "queue " + op.queue + " is encrypted, and the payload is not: the node has no encryption key"};

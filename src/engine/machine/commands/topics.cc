@@ -125,7 +125,7 @@ KafkaOutcome check_can_compact(const Cycle& cycle, const Command& command, const
 void write_queue_of(Cycle& cycle, const Command& command, const Topic& topic,
                     const ConfigureCommand& options) {
   const store::QueueRow* old = queue_row(cycle.view, command.tenant, topic.name);
-  store::QueueRow row = old != nullptr ? *old : implicit_queue(command, topic.name, topic.id, cycle.now);
+  store::QueueRow row = old != nullptr ? *old : implicit_queue(cycle, command, topic.name, topic.id);
   if (topic.retention_seconds > 0 && !row.retention_enabled) {
     row.retention_enabled = true;
     // Clear completedRetentionSeconds. It had no effect while retention was off, and turning retention on for

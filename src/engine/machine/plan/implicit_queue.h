@@ -2,16 +2,20 @@
 #pragma once
 
 #include "machine/model/commands.h"
+#include "machine/model/encryption.h"
 #include "machine/model/queue_labels.h"
+#include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
 
-// Returns its row. It has the default options, and those labels of its name that `command` does not withhold.
-inline store::QueueRow implicit_queue(const Command& command, std::string_view queue, const Uuid& uuid,
-                                      std::int64_t now_us) {
+// Returns its row. It has the default options, the encryption of a deleted queue of its name, and those
+// labels of its name that `command` does not withhold.
+inline store::QueueRow implicit_queue(const Cycle& cycle, const Command& command, std::string_view queue,
+                                      const Uuid& uuid) {
   store::QueueRow row;
   row.uuid = uuid;
-  row.created_at = now_us;
+  row.created_at = cycle.now;
+  row.encryption_enabled = is_encrypted(cycle.view, command.tenant, queue);
 
   const auto found = command.withheld_labels.find(std::string(queue));
   const WithheldLabels withheld = found != command.withheld_labels.end() ? found->second : WithheldLabels();

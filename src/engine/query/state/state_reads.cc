@@ -1,5 +1,6 @@
 #include "query/state/state_reads.h"
 
+#include "machine/model/encryption.h"
 #include "machine/model/row_lookup.h"
 #include "query/state/queue_names.h"
 #include "query/store_scan.h"
@@ -74,9 +75,7 @@ std::string StateReads::queue_name(std::string_view tenant, const Uuid& id) cons
 }
 
 bool StateReads::encrypts(std::string_view tenant, std::string_view queue) const {
-  const auto view = store_.read();
-  const store::QueueRow* row = machine::detail::queue_row(view, tenant, queue);
-  return row && row->encryption_enabled;
+  return machine::is_encrypted(store_.read(), tenant, queue);
 }
 
 std::optional<Bytes> StateReads::flag(std::string_view name) const {

@@ -21,15 +21,19 @@ struct Configure {
   Mode mode = Mode::merge;
   std::string namespace_, task;
   wire::Deferred<OptionChanges> options;
+  bool end_encryption = false;
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::string_view kLabel = "A label. It is ignored if it is empty or `options` has it.";
   static constexpr std::array kFields{
       field("queue").required().non_empty(),
       field("mode", "`replace` restores the defaults of the options that are not given."),
-      field("namespace_", kLabel), field("task", kLabel),
-      field("options", "A null restores an option's default. If absent, options are read beside `queue`.")};
+      field("namespace_", kLabel),
+      field("task", kLabel),
+      field("options", "A null restores an option's default. If absent, options are read beside `queue`."),
+      field("end_encryption",
+            "Stores new payloads as plaintext. Nothing else turns `encryptionEnabled` off.")};
 };
-BOOST_DESCRIBE_STRUCT(Configure, (), (queue, mode, namespace_, task, options))
+BOOST_DESCRIBE_STRUCT(Configure, (), (queue, mode, namespace_, task, options, end_encryption))
 
 template <class T>
 bool has_field(std::string_view name) {
@@ -131,6 +135,12 @@ std::optional<RequestError> add_options(Request& request, machine::ConfigureComm
   return machine::check_options(request.broker().queries().state().rows().read(), command);
 }
 
+// Returns whether the options would give `encryptionEnabled` its default, if it were like the others.
+bool asks_for_plaintext(const machine::ConfigureCommand& command) {
+  const auto given = command.integers.find("encryptionEnabled");
+  return given != command.integers.end() ? given->second.value_or(0) == 0 : command.replace;
+}
+
 // Lists the fields that have no effect. These are not errors, because published clients send them.
 std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
                                      const machine::ConfigureCommand& command, const store::QueueRow& row) {
@@ -140,6 +150,9 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
     if (warnings.size() < kWarningsMax)
       warnings.push_back(fmt::format("{} {}", request::quoted_excerpt(name), why));
   };
+  if (row.encryption_enabled && asks_for_plaintext(command))
+    warn("encryptionEnabled",
+         "stays true; to store plaintext, set endEncryption beside 'queue' (queenctl: --end-encryption)");
   const auto top = request::body_fields(body);
   const auto nested = JsonFields::of(wire::as_object(in.options));
   for (const std::string_view name : top->names()) {
@@ -205,6 +218,7 @@ Task<Reply<Configured>> configure(Request& request, Body<Configure> in) {
   if (!options) co_return options.error();
   if (auto error = co_await hold_for_history(request, in.queue, *options)) co_return *error;
   machine::ConfigureCommand command{in.queue, in.mode == Mode::replace, {}, {}, request.new_id()};
+  command.ends_encryption = in.end_encryption;
   if (auto error = add_options(request, command, *options)) co_return *error;
   // A label that the queue already has needs no grant. Catch up first, so that a lagging node does not allow
   // a label that has since been removed.

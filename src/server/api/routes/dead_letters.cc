@@ -6,6 +6,7 @@
 #include "api/routes/operations.h"
 #include "api/routes/views.h"
 #include "crypto/envelope.h"
+#include "request/topic_placement.h"
 
 namespace queen::api::dead_letter_routes {
 namespace {
@@ -409,6 +410,9 @@ Task<Reply<Replayed>> replay_dead_letter(Request& request, OptionalBody<ReplayTa
   if (auto refusal = authorize_source(request, dead_letter)) co_return *refusal;
   if (!dead_letter) co_return gone();
   Replayed out{*dead_letter, target};
+  request::TopicPlacement placement(request.broker().queries().state().rows(), request.tenant);
+  if (auto placed = placement.partition_for(out.queue, out.partition, dead_letter->row.payload))
+    out.partition = *std::move(placed);
   if (auto refusal = request.authorize([&](Decision& decision) { require_target(decision, request, out); }))
     co_return *refusal;
   if (auto rejection = check_replay(request, out)) co_return *std::move(rejection);

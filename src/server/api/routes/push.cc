@@ -2,6 +2,8 @@
 // allocation per message beyond growing vectors. Frames are encoded by broker::encode_push().
 #include "api/resources.h"
 #include "api/routes/messages.h"
+#include "base/message_content.h"
+#include "request/topic_placement.h"
 #include "wire/client_forms.h"
 
 namespace queen::api {
@@ -216,6 +218,20 @@ http::Response render_push(Request& request, const PushBody& body, const broker:
   return text_response(201, std::move(text), stored);
 }
 
+// Looking for topics takes the store's lock, which a push to one partition does not otherwise need. Without
+// keys, grants and a plan, the planner gives such a push the same partition.
+void place_in_topics(const Request& request, PushBody& body) {
+  const auto is_like_first = [&](const broker::PushItem& item) {
+    const broker::PushItem& first = body.items[0];
+    return item.queue == first.queue && item.partition == first.partition &&
+           !MessageContent::of(item.payload).key;
+  };
+  if (!request.restricted() && request.policy() == nullptr && std::ranges::all_of(body.items, is_like_first))
+    return;
+  request::TopicPlacement(request.broker().queries().state().rows(), request.tenant)
+      .place(body.items, body.arena);
+}
+
 // Payloads are encrypted here, so that plaintext never reaches a log or another node.
 Task<RequestResult<broker::PushResponse>> encode_and_push(Request& request, const PushBody& body,
                                                           broker::PushPlaces& places) {
@@ -229,9 +245,10 @@ Task<RequestResult<broker::PushResponse>> encode_and_push(Request& request, cons
 Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
   if (auto error = request.check_memory()) co_return *error;
   const std::string& text = request.http.body;
-  const auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
+  auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
   if (!body) co_return body.error();
   request.report(body->ignored);
+  place_in_topics(request, *body);
   if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, body->items); }))
     co_return *refusal;
   if (body->items.empty()) co_return render_push(request, *body, {}, {});

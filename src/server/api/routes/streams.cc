@@ -6,6 +6,7 @@
 #include "base/time_units.h"
 #include "broker/quota/tenant_footprint.h"
 #include "query/state/streams_reads.h"
+#include "request/topic_placement.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::stream_routes {
@@ -472,8 +473,9 @@ Task<Reply<StreamsCycle, StreamsError>> cycle(Request& request, Body<StreamsCycl
   const auto base = cycle_command(in, request.tenant);
   if (!base) co_return base.error();
   StringArena arena;
-  const auto items = cycle_items(in, request.tenant, arena);
+  auto items = cycle_items(in, request.tenant, arena);
   if (!items) co_return items.error();
+  request::TopicPlacement(request.broker().queries().state().rows(), request.tenant).place(*items, arena);
   auto pid = parse_pid(in.partition_id);
   if (!pid) {
     auto ready = co_await request.catch_up();

@@ -11,6 +11,7 @@
 #include "compression/decompress.h"
 #include "query/read/payload_decryptor.h"
 #include "query/state/timer_reads.h"
+#include "request/topic_placement.h"
 #include "store/schema/tables.h"
 
 namespace queen::api::timer_routes {
@@ -397,6 +398,14 @@ Rejection read_timers(Request& request, const Operations<TimerOperation>& operat
   TimerReader reader(request);
   for (const JsonValue& json : operations)
     if (auto rejection = reader.read(json, out.ops.emplace_back())) return rejection;
+
+  request::TopicPlacement placement(request.broker().queries().state().rows(), request.tenant);
+  for (TimerOp& op : out.ops) {
+    if (op.kind != TimerOp::Kind::schedule) continue;
+    if (auto placed =
+            placement.partition_for(op.queue, op.partition, op.raw ? BytesView() : BytesView(op.payload)))
+      op.partition = *std::move(placed);
+  }
   return std::nullopt;
 }
 

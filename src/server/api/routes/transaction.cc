@@ -8,6 +8,7 @@
 #include "api/routes/messages.h"
 #include "api/routes/timers.h"
 #include "broker/pipeline/submit.h"
+#include "request/topic_placement.h"
 #include "wire/client_forms.h"
 
 namespace queen::api::transaction_routes {
@@ -461,6 +462,8 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
     std::ignore = request.authorize([](Decision&) {});
     co_return *failure;
   }
+  request::TopicPlacement(request.broker().queries().state().rows(), request.tenant)
+      .place(transaction.push.items, transaction.push.arena);
   const auto parts = [&](Decision& decision) { require_parts(decision, request, transaction); };
   if (request.restricted())
     if (auto refusal = co_await request.authorize_ids(parts)) co_return *refusal;

@@ -7,6 +7,7 @@
 #include "crypto/payload_cipher.h"
 #include "postgres/model/keys.h"
 #include "postgres/model/stored.h"
+#include "request/topic_placement.h"
 #include "wire/json.h"
 
 namespace queen::postgres {
@@ -134,8 +135,15 @@ Task<RequestResult<std::size_t>> PointerRow::run(machine::TransactionCommand tra
   co_return request::stored_messages(result->push);
 }
 
-Task<RequestResult<std::size_t>> PointerRow::push(std::span<const broker::PushItem> items, Pointer pointer,
+Task<RequestResult<std::size_t>> PointerRow::push(std::span<const broker::PushItem> given, Pointer pointer,
                                                   std::vector<machine::KvOp> others) {
+  // A row that a topic refused would stop the source for ever, while its replication slot grows.
+  std::vector<broker::PushItem> items(given.begin(), given.end());
+  StringArena names;
+  request::TopicPlacement(context_.broker.queries().state().rows(), context_.tenant,
+                          request::NewNames::count_as_keys)
+      .place(items, names);
+
   request::RequestSummary summary;
   if (context_.plans != nullptr) {
     summary.add(items);

@@ -191,7 +191,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, const Command& command,
   } else {
     if (!target.queue) {
       cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
-                             implicit_queue(command, pop.queue, pop.queue_uuid, cycle.now)});
+                             implicit_queue(cycle, command, pop.queue, pop.queue_uuid)});
       resolve_names(cycle.view, target);
     }
     if (!target.registration) {
