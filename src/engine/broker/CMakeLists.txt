@@ -9,6 +9,7 @@ queen_add_module(broker
   backup/snapshot_source.cc
   boot/boot.cc
   boot/store_check.cc
+  boot/unused_directory.cc
   cluster/broker_message.cc
   cluster/cluster_replica.cc
   cluster/command_intake.cc

@@ -2,16 +2,38 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
 #include <future>
 
 #include "app/boot_remedy.h"
 #include "app/join.h"
 #include "base/time_units.h"
+#include "broker/boot/unused_directory.h"
 #include "broker/cluster/directory_repair.h"
 #include "broker/cluster_service.h"
 
 namespace queen::app {
 namespace {
+
+bool is_data_directory(disk::Disk& disk, const std::filesystem::path& path) {
+  return disk.exists(path / "qlog").value_or(false) || disk.exists(path / "groups.json").value_or(false);
+}
+
+// The default data directory is `raft` in a volume, and the two are easily confused, as in a restore. A node
+// must not then start empty beside its data.
+Status check_data_is_not_nearby(disk::Disk& disk, const std::string& directory) {
+  const std::filesystem::path own = (std::filesystem::path(directory) / "").parent_path();
+  if (is_data_directory(disk, own)) return {};
+
+  const bool is_in_volume = own.filename() == "raft" && is_data_directory(disk, own.parent_path());
+  if (!is_in_volume && !is_data_directory(disk, own / "raft")) return {};
+  const std::string found = is_in_volume ? own.parent_path() : own / "raft";
+  return Error{
+      Errc::invalid,
+      fmt::format("the data directory {} is empty, but {} has the data of a node; set QUEEN_RAFT_DIR to "
+                  "that, or to an unrelated directory to start empty",
+                  directory, found)};
+}
 
 // Adds the number of a Raft group to every line.
 class GroupLogSink final : public LogSink {
@@ -140,6 +162,8 @@ Status Brokers::open_group(std::size_t number, broker::Settings settings,
 }
 
 Status Brokers::open(const std::function<void(double)>& progress) {
+  if (auto checked = check_data_is_not_nearby(disk_, settings_.broker.directory); !checked) return checked;
+
   Status opened = set_up_histories();
   if (opened) opened = open_fixed_groups(progress);
   if (opened) return {};
@@ -203,6 +227,9 @@ bool Brokers::is_replaceable() {
 Status Brokers::open_fixed_groups(const std::function<void(double)>& progress) {
   const broker::TenantGroups& tenants = settings_.groups.tenants;
   const std::string& directory = settings_.broker.directory;
+  if (auto cleared = broker::clear_if_unused(disk_, settings_.broker, tenants, Logger(log_, "raft"));
+      !cleared)
+    return cleared;
   const auto before = broker::claim_groups(disk_, directory, tenants);
   if (!before) return before.error();
   for (std::size_t number = 0; number < fixed_groups(); ++number) {

@@ -272,3 +272,12 @@ def test_the_settings_and_the_examples_name_the_data_directory(archive, work):
     settings = json.loads(queenctl("restore", "-", f"{work}/./{target.name}", stdin=archive)[0])["settings"]
     assert shlex.split(settings) == [f"QUEEN_RAFT_DIR={target.resolve()}", "QUEEN_RAFT_REPLICATOR=local"]
     assert set(re.findall(rb"/var/lib/queen\S*", queenctl("docs")[0])) == {b"/var/lib/queen/raft"}
+
+
+@pytest.mark.parametrize("restored, given", [("volume", "volume/raft"), ("volume/raft", "volume")])
+def test_a_node_does_not_start_empty_one_level_away_from_its_data(archive, work, restored, given):
+    (work / "volume").mkdir()
+    queenctl("restore", "-", work / restored, stdin=archive)
+    with contextlib.closing(Broker(work / given)) as node:
+        assert node.spawn().wait_exit() == 1
+        assert f"{work / restored} has the data of a node" in node.log()

@@ -163,6 +163,30 @@ def test_nodes_that_place_tenants_differently_do_not_form_a_cluster(make_cluster
         wait_until(lambda node=node: node.raft().get("problem") == "founding")
 
 
+@pytest.mark.parametrize(
+    "groups, wrong",
+    [
+        ("1", {"QUEEN_RAFT_GROUPS": "3"}),
+        pytest.param("2", {"QUEEN_RAFT_GROUPS": "1"}, marks=pytest.mark.full),
+        pytest.param("2", {"QUEEN_RAFT_GROUPS": "3"}, marks=pytest.mark.full),
+        pytest.param("2", {"QUEEN_RAFT_REPLICAS": "3"}, marks=pytest.mark.full),
+        pytest.param("1", {"QUEEN_QLOG_SHARDS": "4"}, marks=pytest.mark.full),
+    ],
+    ids=["three for one", "one for two", "three for two", "placement", "shards"],
+)
+def test_a_new_node_that_had_a_wrong_fixed_setting_joins_once_that_is_corrected(make_cluster, groups, wrong):
+    cluster, ledger = make_cluster(1, QUEEN_RAFT_GROUPS=groups).start(), Ledger()
+    ledger.push(cluster[1])
+    node = cluster.new_node().spawn(QUEEN_RAFT_JOIN="true", **wrong)
+    wait_until(lambda: node.raft().get("problem"), explain=node.log_tail)
+    node.kill9()
+
+    node.spawn(QUEEN_RAFT_JOIN="true")
+    wait_log(node, "unused_directory_cleared")
+    cluster.add_learner(node)
+    ledger.check(cluster)
+
+
 def test_the_number_of_groups_cannot_change(make_broker):
     single = make_broker("single").start()
     single.terminate()
