@@ -40,7 +40,7 @@ void advance(LogState& state, const Entry& entry) {
   state.last_now_us = entry.now_us;
   for (const Effect& effect : entry.effects) {
     if (allocated_pid(effect)) ++state.next_pid;
-    if (std::holds_alternative<KvPut>(effect)) ++state.kv_version_next;
+    if (const auto* put = std::get_if<KvPut>(&effect)) state.kv_version_next = put->row.version + 1;
     if (const auto* append = std::get_if<Append>(&effect))
       state.max_created_at_us = std::max(state.max_created_at_us, append->created_at);
   }

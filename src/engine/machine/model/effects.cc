@@ -74,6 +74,7 @@ constexpr std::size_t kCommandCountAt = kFrameBytes + 2 + 4 + 8 + 8 + 8;
 constexpr std::uint16_t kOutcomeNone = 0, kOutcomeRecorded = 1;
 constexpr std::uint16_t kOutcomeRecordedVersion = 1;
 constexpr std::uint32_t kRecordedOutcomeDataVersion = 7;
+constexpr std::uint32_t kSkippedKvVersionsDataVersion = 20;
 
 enum class PayloadLength : bool { omitted, written };
 
@@ -180,10 +181,16 @@ Error unsupported_entry(std::string_view what) {
   return {Errc::invalid, fmt::format("entry: {} is not supported by this build", what)};
 }
 
+bool skips_kv_versions(const Entry& entry) {
+  for (const Effect& effect : entry.effects)
+    if (const auto* put = std::get_if<KvPut>(&effect)) return put->row.version > entry.kv_version_base;
+  return false;
+}
+
 // Returns the lowest data version (format version of the cluster) that can represent every effect and outcome
 // of the log entry.
 std::uint32_t lowest_data_version(const Entry& entry) {
-  std::uint32_t version = 1;
+  std::uint32_t version = skips_kv_versions(entry) ? kSkippedKvVersionsDataVersion : 1;
   for (const Effect& effect : entry.effects) version = std::max(version, data_version_of(effect));
   for (const EntryCommand& command : entry.commands)
     if (command.recorded) version = std::max(version, kRecordedOutcomeDataVersion);

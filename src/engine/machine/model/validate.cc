@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "base/small_vector.h"
 #include "machine/model/effects.h"
@@ -58,7 +59,12 @@ Status check_numbers(const Entry& entry) {
   for (const Effect& effect : entry.effects) {
     if (const auto pid = allocated_pid(effect)) pids.push_back(pid->value);
     const auto* put = std::get_if<KvPut>(&effect);
-    if (put != nullptr && put->row.version != kv_version++)
+    if (put == nullptr) continue;
+
+    // The first put may skip ahead, up to the entry's time; see first_kv_version_of() in plan/planner.cc.
+    if (kv_version == entry.kv_version_base && std::cmp_less_equal(put->row.version, entry.now_us))
+      kv_version = std::max(kv_version, put->row.version);
+    if (put->row.version != kv_version++)
       return invalid_entry(fmt::format("KV version {}, expected {}", put->row.version, kv_version - 1));
   }
   std::sort(pids.begin(), pids.end());

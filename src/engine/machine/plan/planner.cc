@@ -173,7 +173,7 @@ std::optional<RequestError> check_effect(const Effect& effect, const Status& ran
 // that its commands cover all effects. Apply advances those allocators by counting effects, so after a
 // mismatch the next entry would stop every node. It is better to stop only this node, before anything is
 // logged.
-void assert_complete(const Entry& entry, const LogState& after) {
+void assert_complete(const Entry& entry, const LogState& after, std::uint64_t first_kv_version) {
   std::uint64_t partitions = 0, kv_puts = 0;
   for (const Effect& effect : entry.effects) {
     partitions += allocated_pid(effect) ? 1 : 0;
@@ -181,15 +181,25 @@ void assert_complete(const Entry& entry, const LogState& after) {
   }
   INVARIANT(after.next_pid == entry.pid_base + partitions, "{} pids were allocated for {} partitions",
             after.next_pid - entry.pid_base, partitions);
-  INVARIANT(after.kv_version_next == entry.kv_version_base + kv_puts,
-            "{} versions were allocated for {} KV puts", after.kv_version_next - entry.kv_version_base,
-            kv_puts);
+  INVARIANT(after.kv_version_next == first_kv_version + kv_puts, "{} versions were allocated for {} KV puts",
+            after.kv_version_next - first_kv_version, kv_puts);
 
   INVARIANT(!entry.commands.empty(), "{} effects belong to no command", entry.effects.size());
   const EntryCommand& last = entry.commands.back();
   INVARIANT(last.first_effect + last.effect_count == entry.effects.size(),
             "the commands cover {} of {} effects", last.first_effect + last.effect_count,
             entry.effects.size());
+}
+
+// Returns the version of the entry's first KV put, which is at least the time at which this replica was
+// opened, in microseconds. Versions are fencing tokens, so they must also rise when the log goes back: after
+// a restore, a recovery or the loss of a disk. The log cannot tell which versions it has forgotten, but all
+// of these open the replica anew. And as a group averages far fewer than a million puts a second, its
+// versions never overtake the clock.
+std::uint64_t first_kv_version_of(const Entry& entry, const View& view, std::int64_t opened_at_us) {
+  if (!upgrade_complete(static_cast<std::uint32_t>(data_version(view)))) return entry.kv_version_base;
+  const std::int64_t lowest = std::max<std::int64_t>(std::min(opened_at_us, entry.now_us), 0);
+  return std::max(entry.kv_version_base, static_cast<std::uint64_t>(lowest));
 }
 
 std::optional<RecordedOutcome> record_outcome(const Command& command, const Outcome& outcome) {
@@ -432,6 +442,8 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   entry.effects.reserve(expected_effects(commands));
   entry.pid_base = log.next_pid;
   entry.kv_version_base = log.kv_version_next;
+  const std::uint64_t first_kv_version = first_kv_version_of(entry, view, limits.node_started_at_us);
+  log.kv_version_next = first_kv_version;
   Cycle cycle{.view = view,
               .store = state_->store,
               .bounds = state_->bounds,
@@ -467,7 +479,8 @@ PlannedCycle Planner::plan(std::span<const Command* const> commands, EntryIndex 
   }
   if (entry.effects.empty()) return out;
 
-  assert_complete(entry, log);
+  assert_complete(entry, log, first_kv_version);
+  if (log.kv_version_next == first_kv_version) log.kv_version_next = entry.kv_version_base;  // it has no put
   // The log's cache keeps the entry, and is charged for its effects but not for unused capacity. Much may be
   // unused: expected_effects() reserves for every partition that a pop may claim.
   if (entry.effects.capacity() > 2 * entry.effects.size() + 8) entry.effects.shrink_to_fit();
