@@ -50,6 +50,11 @@ Code code_for(const Api& api, ErrorCode cause) {
   if (cause == ErrorCode::forbidden || cause == ErrorCode::scope_denied ||
       cause == ErrorCode::cluster_suspended || status == 401)
     return forbidden_code(api);
+  // These quotas free up as consumers and retention catch up, but POLICY_VIOLATION would end a producer or a
+  // consumer. An administrator's call keeps that code, which shows the reason.
+  const bool frees_up =
+      cause == ErrorCode::memory_quota_exceeded || cause == ErrorCode::storage_quota_exceeded;
+  if (frees_up && !api.permission.audited()) return retriable_code(api, cause);
   if (cause == ErrorCode::encryption_required || status == 403) return Code::policy_violation;
   if (cause == ErrorCode::too_large || cause == ErrorCode::payload_too_large) return Code::message_too_large;
   if (status == 429 || status > 500 || cause == ErrorCode::version) return retriable_code(api, cause);

@@ -46,8 +46,10 @@ class TopicFinder {
     if (!may_create_) {
       const Reply<void> allowed = co_await call_.host.authorize(kProduce.growing());
       may_create_ = allowed.has_value();
+      // After a passing fault, the client must ask again. librdkafka fails the records of an unknown topic.
+      if (!allowed && allowed.error().code == Code::leader_not_available) refusal_ = allowed.error().code;
     }
-    if (!*may_create_) co_return Failure{Code::unknown_topic_or_partition};
+    if (!*may_create_) co_return Failure{refusal_};
     if (const auto allowed = require_creation(call_, name); !allowed) co_return allowed.error();
     if (++creations_ > call_.context.settings.bounds.created_topics)
       co_return Failure{Code::leader_not_available};
@@ -59,6 +61,7 @@ class TopicFinder {
  private:
   Call& call_;
   std::optional<bool> may_create_;
+  Code refusal_ = Code::unknown_topic_or_partition;
   int creations_ = 0;
 };
 

@@ -23,8 +23,10 @@
 #include <list>
 #include <memory_resource>
 
+#include "auth/bearer.h"
 #include "base/time_units.h"
 #include "broker/pipeline/key_activation.h"
+#include "crypto/payload_cipher.h"
 #include "kafka/call.h"
 #include "kafka/keyless_names.h"
 #include "machine/model/producer_id.h"
@@ -203,7 +205,20 @@ class ProduceJob {
     if (const auto valid = check_records(topic, *summary, now_ms); !valid) return valid.error();
 
     if (const auto added = add_batch(topic, *batch, records, *summary, result); !added) return added.error();
+    if (has_digests_ && batch->producer.id >= 0 && !batch->producer.transactional)
+      batches_.back().head.digest = digest_of_batch(topic, bytes);
     return Decoded::yes;
+  }
+
+  // The hash is cryptographic, so that no sender can pass its own records off as another's. For an encrypted
+  // topic it has a key, because it is stored, and could confirm a guess of the records.
+  std::uint64_t digest_of_batch(const machine::Topic& topic, BytesView bytes) const {
+    constexpr std::size_t kSkippedBytes =
+        16;  // the offset, length and leader epoch, which a retry may change
+    bytes.remove_prefix(kSkippedBytes);
+    const auth::Digest digest =
+        topic.encrypted ? call_.context.cipher->digest(bytes) : auth::digest_of(bytes);
+    return load_le<std::uint64_t>(reinterpret_cast<const char*>(digest.data()));
   }
 
   // Adds a valid batch to `batches_`, unless the sender may not write to its partitions. `records` are
@@ -405,7 +420,7 @@ class ProduceJob {
                                   call_.producer()};
 
     machine::ProduceCommand body{.transactional_id = request_.transactional_id.value_or(""),
-                                 .sender = call_.sequence_sender()};
+                                 .sender = sender_};
     body.batches.reserve(batches_.size());
     submitted_.reserve(batches_.size());
     for (; !batches_.empty(); batches_.pop_front()) {
@@ -541,6 +556,8 @@ class ProduceJob {
   Limits left_ = kWhole;
   std::size_t taken_bytes_ = 0;  // of the records
   const bool has_stored_batches_ = call_.state().has_data_version(machine::kKafkaStorageVersion);
+  const std::string sender_ = call_.sequence_sender();
+  const bool has_digests_ = !sender_.empty() && call_.state().has_data_version(machine::kDataVersion);
   compression::Decompressor decompressor_;
   std::pmr::monotonic_buffer_resource batch_memory_{16 * sizeof(DecodedBatch)};
   std::pmr::list<DecodedBatch> batches_{&batch_memory_};  // a list, because items point into their batch

@@ -32,8 +32,20 @@ class SequenceCheck {
         key_{tenant, batch.producer.id, batch.topic, batch.partition, batch.transactional ? "" : sender},
         last_(sequence_after(batch.sequence, records - 1)),
         row_(store::kSequences.get(cycle.view, store::scratch_key(key_))) {
-    if (!row_ && !key_.sender.empty())
+    if (key_.sender.empty()) return;
+    const bool has_own_sequence = continues_row();
+    if (!row_)
       row_ = store::kSequences.get(cycle.view, {tenant, batch.producer.id, batch.topic, batch.partition, ""});
+    read_other_senders(has_own_sequence);
+  }
+
+  // If the producer has stored this batch as another sender, returns the outcome that it had then. That can
+  // also happen after this sender's first batch, if a request of the old connection was delayed. This
+  // sender's row must then pass the batch too, or the next one would be out of order.
+  std::optional<KafkaOutcome> repeat_other_senders_batch() {
+    if (others_copy_ && continues_row() && batch_.sequence == next_in(*row_))
+      std::move(*this).record(others_copy_->offset, 0);
+    return others_copy_;
   }
 
   // Returns the outcome of a batch that must not be stored: an error or, if the batch is a retry, the offset
@@ -47,10 +59,10 @@ class SequenceCheck {
       return KafkaOutcome{KafkaCode::invalid_producer_epoch, fmt::format("the producer's epoch is {}, not {}",
                                                                          row_->epoch, batch_.producer.epoch)};
 
-    if (auto repeated = outcome_of_first_copy()) return repeated;
+    if (const auto age = continues_row() ? age_in(*row_) : std::nullopt) return outcome_in(*row_, *age);
 
-    const std::int32_t expected = continues_row() ? sequence_after(row_->batches.back().last, 1) : 0;
-    if (batch_.sequence == expected) return std::nullopt;
+    const std::int32_t expected = continues_row() ? next_in(*row_) : 0;
+    if (batch_.sequence == expected || follows_other_sender_) return std::nullopt;
     if (resumes_after_restore() && (!continues_row() || is_ahead_of(expected))) return std::nullopt;
     return KafkaOutcome{
         KafkaCode::out_of_order_sequence_number,
@@ -81,6 +93,11 @@ class SequenceCheck {
       if (batch_.append_time_ms < 0) times.clear();
     }
 
+    auto& digests = row_->digests;
+    if (batch_.digest) digests.push_back(*batch_.digest);
+    if (digests.size() > row_->batches.size()) digests.erase(digests.begin());
+    if (!batch_.digest) digests.clear();
+
     // A producer's stored sequence numbers are kept this much longer than required, so that their expiry time
     // need not be updated for every batch.
     constexpr std::int64_t kSlackUs = 3'600 * kSecondUs;
@@ -91,10 +108,12 @@ class SequenceCheck {
 
   // Keeps a Kafka producer's later batches from overtaking this one, which is refused for now and will be
   // sent again. They could if the broker would accept any sequence number, as after it has forgotten the
-  // producer. In that case this stores a state in which only the refused batch is accepted next.
+  // producer, or the one that another sender expects. In that case this stores a state in which only the
+  // refused batch is accepted next.
   void keep_place() && {
     const bool resumes = resumes_after_restore();
-    if (!takes_any_sequence() && !resumes) return;
+    const bool may_follow_others = !key_.sender.empty() && !continues_row();
+    if (!takes_any_sequence() && !resumes && !may_follow_others) return;
     // Pretend that the producer's last batch ended just before the refused one, which is thus expected next.
     // The made-up batch begins at sequence number -1, so that no real batch is taken for a retry of it.
     store::SequenceRow row{cycle_.now + kSequenceExpiryUs, batch_.topic_id, batch_.producer.epoch};
@@ -104,17 +123,42 @@ class SequenceCheck {
   }
 
  private:
-  // If the batch repeats one of the producer's recent batches, returns the outcome that the original had.
-  std::optional<KafkaOutcome> outcome_of_first_copy() const {
-    if (!continues_row()) return std::nullopt;
-    const auto& times = row_->append_times_ms;
-    for (std::size_t age = 0; age < row_->batches.size(); ++age) {
-      const store::SequencedBatch& stored = row_->batches[row_->batches.size() - 1 - age];
-      if (stored.first == batch_.sequence && stored.last == last_)
-        return KafkaOutcome{.offset = stored.base_offset,
-                            .append_time_ms = age < times.size() ? times[times.size() - 1 - age] : -1};
+  static std::int32_t next_in(const store::SequenceRow& row) {
+    return sequence_after(row.batches.back().last, 1);
+  }
+
+  // If the row has a batch with the same sequence numbers, returns how many batches have followed it.
+  std::optional<std::size_t> age_in(const store::SequenceRow& row) const {
+    for (std::size_t age = 0; age < row.batches.size(); ++age) {
+      const store::SequencedBatch& stored = row.batches[row.batches.size() - 1 - age];
+      if (stored.first == batch_.sequence && stored.last == last_) return age;
     }
     return std::nullopt;
+  }
+  static KafkaOutcome outcome_in(const store::SequenceRow& row, std::size_t age) {
+    const auto& times = row.append_times_ms;
+    return {.offset = row.batches[row.batches.size() - 1 - age].base_offset,
+            .append_time_ms = age < times.size() ? times[times.size() - 1 - age] : -1};
+  }
+
+  // Looks at what other senders have written under the producer's id, in the same partition and epoch.
+  void read_other_senders(bool has_own_sequence) {
+    constexpr int kSendersMax = 64;  // bounds the work if many credentials have used the id
+    int senders = 0;
+    const auto visit = [&](const store::Stored<store::SequenceKey, store::SequenceRow>& stored) {
+      if (stored.encoded_key.ends_with(key_.sender)) return true;
+      const store::SequenceRow row = stored.row();
+      if (is_of_epoch(row)) {
+        const auto age = age_in(row);
+        if (age && *age < row.digests.size() && row.digests[row.digests.size() - 1 - *age] == batch_.digest)
+          others_copy_ = outcome_in(row, *age);
+        if (!has_own_sequence && batch_.sequence == next_in(row)) follows_other_sender_ = true;
+      }
+      return ++senders < kSendersMax;
+    };
+    store::kSequences.each(
+        cycle_.view, store::kSequences.prefix(key_.tenant, key_.producer_id, key_.topic, key_.partition),
+        visit);
   }
 
   // Returns whether the batch is accepted with any sequence number. That is so if the broker may have
@@ -136,15 +180,18 @@ class SequenceCheck {
   bool is_ahead_of(std::int32_t expected) const {
     return ((batch_.sequence - expected) & INT32_MAX) < INT32_MAX / 2;
   }
-  bool continues_row() const {
-    return row_ && row_->topic_id == batch_.topic_id && row_->epoch == batch_.producer.epoch;
+  bool is_of_epoch(const store::SequenceRow& row) const {
+    return row.topic_id == batch_.topic_id && row.epoch == batch_.producer.epoch;
   }
+  bool continues_row() const { return row_ && is_of_epoch(*row_); }
 
   Cycle& cycle_;
   const ProduceBatch& batch_;
   store::SequenceKey key_;
   const std::int32_t last_;
   std::optional<store::SequenceRow> row_;
+  std::optional<KafkaOutcome> others_copy_;
+  bool follows_other_sender_ = false;
 };
 
 class ProducePlanner {
@@ -177,6 +224,7 @@ class ProducePlanner {
     std::optional<SequenceCheck> sequence;
     if (batch.producer.id >= 0) {
       sequence.emplace(cycle_, command_.tenant, body_.sender, batch, records);
+      if (auto repeated = sequence->repeat_other_senders_batch()) return *std::move(repeated);
       if (auto refusal = sequence->refusal()) return *std::move(refusal);
     }
 
