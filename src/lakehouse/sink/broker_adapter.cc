@@ -208,6 +208,11 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return history != nullptr && history->enabled(tenant_, queue);
   }
 
+  bool encrypts(const std::string& queue) const override {
+    const query::StateReads& state = broker_.queries().state();
+    return state.encrypts(tenant_, queue) && state.has_data_version(machine::kDataVersion);
+  }
+
   std::uint64_t compacted_records(const std::string& name) const override {
     const auto view = broker_.queries().state().rows().read();
     const store::Queue* queue = view->find_queue(tenant_, name);

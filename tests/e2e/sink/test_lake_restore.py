@@ -10,6 +10,7 @@ import threading
 
 import pytest
 
+from envelopes import files_with
 from harness import QUEENCTL, ROOT
 from iceberg_readers import ICEBERG, wait_committed
 from lake import LakeLocation, PushRecorder, encoded, iso, line_of
@@ -151,6 +152,25 @@ def test_push_mirror_destroy_the_data_directory_restore(make_broker, bucket, wor
     assert stored(source) == by_partition(pushed)
     source.wait_sink(QUEUE, lambda row: "the bucket is ahead" in json.dumps(row["lastError"]))
     assert bucket.objects() == before
+
+
+def test_the_records_of_an_encrypted_queue_are_restored_encrypted(make_broker, bucket):
+    secret, key = "do not store this in the clear", {"QUEEN_ENCRYPTION_KEY": "ab" * 32}
+    records = [("p", "a", json.dumps(secret))]
+    source = make_broker(**bucket.settings("*", **ICEBERG), **key).start()
+    configure(source, QUEUE, encryptionEnabled=True)
+    PushRecorder(QUEUE).push(source, records)
+    wait_committed(source, QUEUE, 1)
+    target = make_broker("target", **key).start()
+    configure(target, "plain")
+
+    assert restore(bucket, target)["restored"] == 1
+    assert stored(target) == records
+    assert files_with(target, secret) == []
+
+    assert "--allow-plaintext" in refusal(bucket, target, "--into", "plain")
+    assert restore(bucket, target, "--into", "plain", "--allow-plaintext")["restored"] == 1
+    assert files_with(target, secret)
 
 
 def test_a_restore_into_the_mirrored_queue_does_not_read_its_own_copies(make_broker, bucket, work):

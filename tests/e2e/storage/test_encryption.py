@@ -7,7 +7,9 @@ import time
 import pytest
 
 from api_errors import status_and_code
+from backups import queenctl
 from envelopes import decrypt, files_with, stored_envelopes
+from published_client import with_client
 from queue_ops import dead_letters, push, stored_payloads
 from waiting import wait_until
 
@@ -347,3 +349,17 @@ def test_encryption_that_was_ended_does_not_return_with_a_deletion(make_broker):
     push_marked(broker, "vault", 1)
 
     assert is_encrypted(broker, "vault") is False
+
+
+@with_client()
+async def test_the_published_client_creates_a_queue_without_ending_its_encryption(client, broker):
+    set_encryption(broker, "vault")
+    await client.queue("vault").create()
+    assert is_encrypted(broker, "vault") is True
+
+
+def test_queenctl_ends_encryption_only_with_its_own_flag(broker):
+    set_encryption(broker, "vault")
+    for flag, stays in [("--encryption=false", True), ("--end-encryption", False)]:
+        queenctl("queue", "configure", "vault", flag, "--server", broker.url(""))
+        assert is_encrypted(broker, "vault") is stays

@@ -97,6 +97,7 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   std::uint64_t compacted_records(const std::string& queue) const override {
     return port_->compacted_records(queue);
   }
+  bool encrypts(const std::string& queue) const override { return port_->encrypts(queue); }
   bool reads_beyond_retention(const std::string& queue) const override {
     return port_->reads_beyond_retention(queue);
   }

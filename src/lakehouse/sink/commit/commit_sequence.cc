@@ -442,6 +442,7 @@ Task<std::optional<RunStop>> CommitSequence::put_manifest(Manifest manifest, Obj
     manifest.previous = pointer_.manifest;
   manifest.inventory = pointer_.inventory;
   manifest.abandoned = pointer_.abandoned;
+  manifest.queue_encrypted = context_.sink.calls.encrypts(context_.queue);
   if (context_.sink.calls.upgrade_complete())
     manifest.records_skipped = std::max(skipped_, pointer_.records_skipped);
   manifest.committed_at_us = context_.sink.executor.clock().wall_us();
@@ -670,7 +671,8 @@ Task<std::optional<RunStop>> CommitSequence::commit_maintenance(MaintenanceInten
 
   LakePath path = context_.path;
   if (intent.bucket == context_.sink.unit.bucket) path.prefix = intent.prefix;
-  const Manifest window = maintenance_manifest(intent, pointer_, context_.sink.unit.sink, path);
+  Manifest window = maintenance_manifest(intent, pointer_, context_.sink.unit.sink, path);
+  window.queue_encrypted = context_.sink.calls.encrypts(context_.queue);
 
   Committed next = intent.operation == Operation::drop ? Committed() : pointer_;
   next.k = next.maintained_k = intent.k;

@@ -96,11 +96,13 @@ struct ManifestDocument {
   Omitted<std::vector<AbandonedSpan>> abandoned{};
   Omitted<DecodingResult> decoding{};
   Omitted<std::uint64_t> records_skipped{};
+  Omitted<bool> queue_encrypted{};
 };
 BOOST_DESCRIBE_STRUCT(ManifestDocument, (),
                       (sink, tenant, queue, k, t_start, t_end, format, compression, layout, objects, records,
                        bytes, partitions, min_ts, max_ts, lost, columns, misfits, message_columns, previous,
-                       writer, committed_at, operation, inventory, abandoned, decoding, records_skipped))
+                       writer, committed_at, operation, inventory, abandoned, decoding, records_skipped,
+                       queue_encrypted))
 
 Error corrupt_manifest(std::string_view why) {
   return {Errc::corrupt, fmt::format("the manifest {}", why)};
@@ -234,6 +236,7 @@ std::string encode(const Manifest& manifest) {
     out.misfits = manifest.misfits.counts_for(manifest.columns);
   }
   if (manifest.message_columns) out.message_columns = true;
+  if (manifest.queue_encrypted) out.queue_encrypted = true;
   if (!manifest.previous.empty()) out.previous = manifest.previous;
 
   out.writer = manifest.writer;
@@ -268,6 +271,7 @@ Result<Manifest> parse_manifest(std::string_view json) {
                .committed_at_us = *committed_at,
                .columns = *columns};
   out.message_columns = in->message_columns.value_or(false);
+  out.queue_encrypted = in->queue_encrypted.value_or(false);
   const std::vector<std::uint64_t> misfits = in->misfits.value_or(std::vector<std::uint64_t>());
   const std::size_t counted_columns = Misfits().counts_for(out.columns).size();
   if (counted_columns > 0 && misfits.size() != counted_columns)

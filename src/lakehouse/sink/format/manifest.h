@@ -63,6 +63,8 @@ struct Manifest {
   // The records of the queue that are older than the lake: they preceded the sink's starting point, or had
   // been compacted. Every manifest repeats the count, because maintenance deletes the first ones.
   std::uint64_t records_skipped = 0;
+  // The broker encrypted the queue at the time of the commit, so a restore must too. The lake has plaintext.
+  bool queue_encrypted = false;
   bool operator==(const Manifest&) const = default;
 };
 

@@ -168,6 +168,8 @@ class BrokerPort {
   virtual ErasurePort* erasures() { return nullptr; }
   // Returns at once whether the queue has the option readBeyondRetention in the applied state.
   virtual bool reads_beyond_retention(const std::string& /*queue*/) const { return false; }
+  // Returns at once whether the lake is to record that the broker encrypts the queue.
+  virtual bool encrypts(const std::string& /*queue*/) const { return false; }
   // Returns, without blocking, how many records of a compacted Kafka topic the log cleaner has moved out of
   // the ordinary log, so that a sink's reads do not find them.
   virtual std::uint64_t compacted_records(const std::string& /*queue*/) const { return 0; }

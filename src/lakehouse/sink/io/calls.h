@@ -38,6 +38,7 @@ class BrokerCalls {
   const query::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }
   Task<CallOutcome<machine::Nothing>> erase(ErasureChange change);
   bool reads_beyond_retention(const std::string& queue) const { return port_.reads_beyond_retention(queue); }
+  bool encrypts(const std::string& queue) const { return port_.encrypts(queue); }
   std::uint64_t compacted_records(const std::string& queue) const { return port_.compacted_records(queue); }
   std::vector<std::string> announced_types(const std::string& queue) const {
     return port_.announced_types(queue);

@@ -102,6 +102,8 @@ Outcome configure_queue(Invocation& in) {
 Command configure_command() {
   std::vector<Option> options = {{"QUEUE", Type::text, "The queue", "queue"}};
   options.insert(options.end(), queue_options().begin(), queue_options().end());
+  options.push_back({"--end-encryption", Type::flag,
+                     "Stores new payloads as plaintext; --encryption=false does not", "endEncryption"});
   options.push_back(kYesOption);
   return {
       .name = "configure",

@@ -105,7 +105,8 @@ Outcome run_lake_restore(Invocation& in, const LakeSettings& settings, const Lak
       .restart = in.flag("restart"),
       .dry_run = in.flag("dry-run"),
       .allow_duplicate_rows = in.flag("allow-duplicate-rows"),
-      .trust_erasures = in.flag("trust-erasures")};
+      .trust_erasures = in.flag("trust-erasures"),
+      .allow_plaintext = in.flag("allow-plaintext")};
   if (options.into.empty()) return {Exit::unusable, "--into must not be empty"};
   auto endpoint = in.endpoint();
   if (!endpoint) return endpoint.error();
@@ -191,6 +192,8 @@ Command lake_restore_command() {
                {"--to", Type::text, "Only records with a timestamp before this time (RFC 3339)"},
                {"--skip-duplicates", Type::flag,
                 "Leave out and count records whose transaction id the queue has, instead of stopping"},
+               {"--allow-plaintext", Type::flag,
+                "Do not require an encrypted queue, although the lake's queue was encrypted"},
                {"--allow-duplicate-rows", Type::flag,
                 "Restore even if the sink will copy the records into the same lake again"},
                {"--trust-erasures", Type::flag,

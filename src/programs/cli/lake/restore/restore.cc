@@ -52,6 +52,7 @@ class LakeRestore {
     if (!exists) return exists.error();
     if (const Status planned = plan(); !planned) return lake_failure(planned.error());
     if (const Outcome checked = check_not_mirrored(); !checked.ok()) return checked;
+    if (*exists && needs_encryption() && !target_.is_encrypted()) return would_store_plaintext();
     if (!options_.dry_run)
       if (const Outcome claimed = claim(*exists); !claimed.ok()) return claimed;
     report_.earlier = start_.restored;
@@ -182,6 +183,7 @@ class LakeRestore {
   Status count_window(const sink::Manifest& manifest) {
     if (auto checked = check_object_list(manifest); !checked) return checked;
     ++report_.windows;
+    was_encrypted_ = was_encrypted_ || manifest.queue_encrypted;
     if (manifest.bounds.k >= start_.next.window) records_to_read_ += manifest.records;
     report_.older = std::max(report_.older, manifest.records_skipped);
     report_.lost += sink::count_of(manifest.lost);
@@ -281,15 +283,32 @@ class LakeRestore {
                     k, options_.into)};
   }
 
+  // The newest manifest also speaks for the windows that maintenance has summarized.
+  bool needs_encryption() const {
+    if (options_.allow_plaintext) return false;
+    if (was_encrypted_) return true;
+    const auto newest = windows_.read(windows_.last());
+    return newest && newest->queue_encrypted;
+  }
+
+  Outcome would_store_plaintext() const {
+    return {
+        Exit::user,
+        fmt::format("the lake's queue was encrypted and queue {} is not, so the records would be stored as "
+                    "plaintext; set its option encryptionEnabled, or accept that with --allow-plaintext",
+                    options_.into)};
+  }
+
   Outcome claim(bool queue_exists) {
     const bool resume = resumes();
     if (!queue_exists) {
-      if (Outcome created = target_.create_queue(); !created.ok()) return created;
-      out_.note(fmt::format("Created queue {} with the default options, without encryption", options_.into));
+      if (Outcome created = target_.create_queue(needs_encryption()); !created.ok()) return created;
       const auto loaded = load_cursor();
       if (!loaded) return loaded.error();
       if (!*loaded || target_.cursor())
         return {Exit::user, "another client changed the new queue; run this command again"};
+      out_.note(fmt::format("Created queue {} with the default options, {} encryption", options_.into,
+                            target_.is_encrypted() ? "and with" : "without"));
     }
     if (Outcome claimed = target_.claim(resume ? std::nullopt : std::optional(start_)); !claimed.ok())
       return claimed;
@@ -348,6 +367,7 @@ class LakeRestore {
   RestoreCursor start_;                                    // where this run began
   std::uint64_t end_ = 0;                                  // the first window after the range
   std::uint64_t records_to_read_ = 0;
+  bool was_encrypted_ = false;  // in a window of the range
 };
 
 }  // namespace

@@ -22,6 +22,7 @@ struct LakeRestoreOptions {
   bool dry_run = false;               // read and check the objects, but write nothing
   bool allow_duplicate_rows = false;  // restore even if the broker mirrors the target into the same lake
   bool trust_erasures = false;        // do not check their signatures
+  bool allow_plaintext = false;       // do not require an encrypted target for a queue that was encrypted
 };
 
 struct LakeRestoreReport {

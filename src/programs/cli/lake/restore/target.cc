@@ -85,6 +85,7 @@ Expected<bool> TargetQueue::load(std::string_view source) {
   if (queue->status == 404) return false;
   if (!queue->ok()) return failure_of(*queue);
   deduplicates_ = JsonView(queue->body)["options.dedupWindowSeconds"].integer() > 0;
+  is_encrypted_ = JsonView(queue->body)["options.encryptionEnabled"].is_true();
 
   const std::string identity =
       fmt::format("{} {} {}", source, json_string(queue_), JsonView(queue->body)["createdAt"].text());
@@ -95,11 +96,12 @@ Expected<bool> TargetQueue::load(std::string_view source) {
   return true;
 }
 
-Outcome TargetQueue::create_queue() {
-  const auto created = client_.call({.method = "POST",
-                                     .path = "/api/v1/configure",
-                                     .body = JsonObject().text("queue", queue_).str(),
-                                     .retry = Retry::idempotent});
+Outcome TargetQueue::create_queue(bool encrypted) {
+  JsonObject body;
+  body.text("queue", queue_);
+  if (encrypted) body.raw("options", R"({"encryptionEnabled":true})");
+  const auto created = client_.call(
+      {.method = "POST", .path = "/api/v1/configure", .body = body.str(), .retry = Retry::idempotent});
   return created ? Outcome() : created.error();
 }
 

@@ -46,7 +46,8 @@ class TargetQueue {
   // Returns false if the queue does not exist. Otherwise loads the cursor of the restore that `source`
   // identifies. A queue that was deleted and created again has no cursor.
   Expected<bool> load(std::string_view source);
-  Outcome create_queue();
+  Outcome create_queue(bool encrypted);
+  bool is_encrypted() const { return is_encrypted_; }
   const std::optional<RestoreCursor>& cursor() const { return cursor_; }
 
   // Takes the restore over from any other run, which then fails at its next write. Continues from the stored
@@ -91,6 +92,7 @@ class TargetQueue {
   const std::string run_;  // unique to this object
   TargetLog log_{client_, queue_};
   bool deduplicates_ = false;  // the queue has a deduplication window
+  bool is_encrypted_ = false;
   std::string key_;
   std::int64_t version_ = 0;  // of the cursor's row; 0 if there is none
   std::optional<RestoreCursor> cursor_;
