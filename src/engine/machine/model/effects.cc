@@ -93,7 +93,7 @@ struct EffectFormat {
   void layout(auto& io, wire::Is<SequenceSet> auto& effect) const {
     auto& key = effect.key;
     io(key.tenant, key.producer_id, key.topic, key.partition, effect.row);
-    if (version == 3 || !key.sender.empty()) io(key.sender);
+    if (version >= 3 || !key.sender.empty()) io(key.sender);
   }
   template <class T>
     requires wire::Is<T, GarbageAdd> || wire::Is<T, DeleteChunk>
@@ -165,6 +165,7 @@ std::uint16_t version_of(const Effect& effect) {
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   if (const auto* redriven = std::get_if<RedrivenInsert>(&effect)) return redriven->row.version();
   if (const auto* sequence = std::get_if<SequenceSet>(&effect)) {
+    if (sequence->row && !sequence->row->digests.empty()) return 4;
     if (!sequence->key.sender.empty()) return 3;
     return sequence->row ? sequence->row->version() : 1;
   }

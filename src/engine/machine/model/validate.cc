@@ -163,7 +163,10 @@ struct WellFormedCheck {
     return non_empty(effect.tenant, effect.queue);
   }
   bool operator()(const TopicSet& effect) const { return non_empty(effect.tenant, effect.queue); }
-  bool operator()(const SequenceSet& effect) const { return non_empty(effect.key.tenant, effect.key.topic); }
+  bool operator()(const SequenceSet& effect) const {
+    const bool has_digests = effect.row && !effect.row->digests.empty();
+    return non_empty(effect.key.tenant, effect.key.topic) && !(has_digests && effect.key.sender.empty());
+  }
   bool operator()(const TransactorSet& effect) const {
     return non_empty(effect.key.tenant, effect.key.transactional_id);
   }
