@@ -25,7 +25,7 @@ std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
 void create_queue_without_labels(Cycle& cycle, const Command& command, const std::string& queue) {
   if (!command.withheld_labels.contains(queue) || queue_row(cycle.view, command.tenant, queue)) return;
   const Uuid uuid = derived_uuid(command.request_id, "timer queue " + queue, 0);
-  cycle.emit(QueueUpsert{command.tenant, queue, implicit_queue(command, queue, uuid, cycle.now)});
+  cycle.emit(QueueUpsert{command.tenant, queue, implicit_queue(cycle, command, queue, uuid)});
 }
 
 TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op) {
