@@ -40,14 +40,28 @@ void pass_on_encryption(Cycle& cycle, const std::string& tenant, const std::stri
   cycle.emit(KvPut{tenant, std::string(kEncryptedNamespace), queue, std::move(row)});
 }
 
+// Returns the first `limit` keys that the purge must remove from a table of tenants.
+std::vector<Bytes> keys_to_purge(const View& view, const store::AnyTable& table, std::string_view tenant,
+                                 const TenantPurgeCommand& purge, std::size_t limit) {
+  if (purge.keeps_rules && table.keyspace == Keyspace::kv) return kv_keys_without_rules(view, tenant, limit);
+  return table.keys_of_tenant(view, tenant, limit);
+}
+
+bool has_rows_to_purge(const View& view, std::string_view tenant, const TenantPurgeCommand& purge) {
+  return std::ranges::any_of(store::kTables, [&](const store::AnyTable& table) {
+    return table.owner == store::Owner::tenant && !keys_to_purge(view, table, tenant, purge, 1).empty();
+  });
+}
+
 // Plans one step of deleting all rows of a tenant. No progress is stored: each step deletes from the first
 // table in which the tenant still has rows.
 class PurgeStep {
  public:
-  PurgeStep(Cycle& cycle, const Command& command) : cycle_(cycle), command_(command) {}
+  PurgeStep(Cycle& cycle, const Command& command, const TenantPurgeCommand& purge)
+      : cycle_(cycle), command_(command), purge_(purge) {}
 
   TenantPurgeOutcome run() {
-    out_.found = tenant_has_rows(cycle_.view, tenant());
+    out_.found = has_rows_to_purge(cycle_.view, tenant(), purge_);
     if (kPurgedFirst.any([this](const auto& table) { return remove_first(table); })) return out_;
     // Deleted partitions leave rows for garbage collection that do not say which tenant they belong to. To be
     // sure that this tenant's are gone, collect those of all tenants first.
@@ -57,7 +71,7 @@ class PurgeStep {
     // TenantPurge is emitted even if no row is left, because applying it also drops the tenant's metrics
     // history.
     cycle_.emit(TenantPurge{tenant(), static_cast<std::uint32_t>(cycle_.bounds.deletion_rows)});
-    out_.done = !tenant_has_rows(cycle_.view, tenant());
+    out_.done = !has_rows_to_purge(cycle_.view, tenant(), purge_);
     return out_;
   }
 
@@ -68,7 +82,7 @@ class PurgeStep {
   // none there.
   bool remove_first(const auto& table) {
     const std::size_t limit = table.keyspace == Keyspace::queues ? 1 : cycle_.bounds.deletion_rows.get();
-    const std::vector<Bytes> keys = table.keys_of_tenant(cycle_.view, tenant(), limit);
+    const std::vector<Bytes> keys = keys_to_purge(cycle_.view, table, tenant(), purge_, limit);
     for (const Bytes& key : keys)
       if (!remove(table.keyspace, table.fields_of(key))) break;
     return !keys.empty();
@@ -109,6 +123,7 @@ class PurgeStep {
 
   Cycle& cycle_;
   const Command& command_;
+  const TenantPurgeCommand& purge_;
   TenantPurgeOutcome out_;
 };
 
@@ -236,8 +251,8 @@ GarbageOutcome plan(Cycle& cycle, const Command&, const GarbageCommand&) {
 }
 
 TenantPurgeOutcome plan(Cycle& cycle, const Command& command, const TenantPurgeCommand& body) {
-  if (!body.dry_run) return PurgeStep(cycle, command).run();
-  const bool found = tenant_has_rows(cycle.view, command.tenant);
+  if (!body.dry_run) return PurgeStep(cycle, command, body).run();
+  const bool found = has_rows_to_purge(cycle.view, command.tenant, body);
   return {.found = found, .done = !found};
 }
 

@@ -1,7 +1,9 @@
 // Which rows a tenant has, and which effects remove them when it is purged.
 #pragma once
 
+#include "machine/model/system_namespaces.h"
 #include "store/schema/tables.h"
+#include "store/table/key_order.h"
 
 namespace queen::machine {
 
@@ -20,6 +22,26 @@ inline bool tenant_has_rows(const store::View& view, std::string_view tenant) {
   return std::ranges::any_of(store::kTables, [&](const store::AnyTable& table) {
     return table.owner == store::Owner::tenant && !table.keys_of_tenant(view, tenant, 1).empty();
   });
+}
+
+// Returns the first `limit` keys of the tenant's KV rows, except for those of its access rules.
+inline std::vector<Bytes> kv_keys_without_rules(const store::View& view, std::string_view tenant,
+                                                std::size_t limit) {
+  const Bytes all(store::kKv.prefix(tenant)), rules(store::kKv.prefix(tenant, kAccessNamespace));
+  std::vector<Bytes> keys;
+  const auto collect = [&](BytesView key, BytesView) {
+    if (keys.size() == limit) return false;
+    keys.emplace_back(key);
+    return true;
+  };
+
+  // A tenant may have many rules, so the first scan ends at them or at the limit, and the second starts
+  // behind them.
+  const Bytes behind_rules = store::detail::prefix_successor(rules).value();
+  view.scan(store::kKv.keyspace, all, {},
+            [&](BytesView key, BytesView value) { return key < rules && collect(key, value); });
+  view.scan(store::kKv.keyspace, all, behind_rules, collect);
+  return keys;
 }
 
 }  // namespace queen::machine
