@@ -92,8 +92,6 @@ struct Cycle {
 
 // Derives a UUIDv7 from the request id's timestamp and a hash, so that the planner needs no randomness.
 Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_t number);
-// Returns the row of a queue created implicitly by a push or pop.
-store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::int64_t now_us);
 
 // Emits a new partition of an existing queue, dated no earlier than Cycle::partition_created_min.
 Pid create_partition(Cycle& cycle, const Command& command, std::string_view queue, std::string_view partition,

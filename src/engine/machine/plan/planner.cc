@@ -9,7 +9,6 @@
 #include "base/response_budget.h"
 #include "machine/apply/run_effect.h"
 #include "machine/model/command_codec.h"
-#include "machine/model/queue_labels.h"
 #include "machine/plan/backlog_limit.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/prefetch.h"
@@ -277,16 +276,6 @@ Uuid derived_uuid(const Uuid& request_id, std::string_view purpose, std::uint64_
   out.bytes[6] = static_cast<std::uint8_t>(0x70 | (out.bytes[6] & 0x0F));
   out.bytes[8] = static_cast<std::uint8_t>(0x80 | (out.bytes[8] & 0x3F));
   return out;
-}
-
-store::QueueRow implicit_queue(std::string_view queue, const Uuid& uuid, std::int64_t now_us) {
-  store::QueueRow row;
-  row.uuid = uuid;
-  row.created_at = now_us;
-  QueueLabels labels = labels_of_name(queue);
-  row.namespace_name = std::move(labels.namespace_name);
-  row.task = std::move(labels.task);
-  return row;
 }
 
 }  // namespace detail

@@ -2,6 +2,7 @@
 #include "api/resources.h"
 #include "api/route.h"
 #include "base/time_units.h"
+#include "request/derived_labels.h"
 
 namespace queen::api::pop_routes {
 namespace {
@@ -482,6 +483,7 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
   request::Deadlines::Timer timer =
       request.expire_at(request.deadline_us() + client.grace_us + (wait ? kParkedGraceMs * kMsUs : 0));
   machine::Command complete{request.tenant, request.new_id(), std::move(command)};
+  request::withhold_labels(complete, request.rights(), request.broker());
   auto popped =
       request.broker().writes().pop(std::move(complete), wait, request.deadline_us(), std::move(client));
   return await_pop(request, std::move(popped), std::move(echo), std::move(timer));

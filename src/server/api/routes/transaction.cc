@@ -317,7 +317,10 @@ machine::Command prepare(Request& request, Transaction& transaction) {
     if (request.policy() != nullptr) request::truncate_errors(ack);
     assign_dead_letter_ids(ack, options.wall_us, options.random);
   }
-  return {request.tenant, transaction.id, std::move(command), request.deadline_us()};
+
+  machine::Command complete = request.command(std::move(command));
+  complete.request_id = transaction.id;
+  return complete;
 }
 
 template <wire::Text tag>
