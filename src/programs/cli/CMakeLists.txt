@@ -78,6 +78,7 @@ queen_add_module(cli_commands
   commands/login.cc
   commands/login_trust.cc
   commands/messages.cc
+  commands/mint_token.cc
   commands/push/batch.cc
   commands/push/push.cc
   commands/push/pusher.cc

@@ -275,7 +275,8 @@ Group access_commands() {
           {.name = "whoami",
            .summary = "Show your own subject and grants",
            .examples = {"queenctl access whoami"},
-           .run = show_own_grants}}};
+           .run = show_own_grants},
+          mint_token_command()}};
 }
 
 }  // namespace queen::cli

@@ -43,8 +43,9 @@ Group with_queue_controls(Group group);
 Group with_partition_controls(Group group);
 Group with_cg_controls(Group group);
 
-Command configure_command();  // of `queue`
-Command search_command();     // of `messages`
+Command configure_command();   // of `queue`
+Command search_command();      // of `messages`
+Command mint_token_command();  // of `access`
 // These two are of `cluster`, in recover.cc.
 Command recover_command();
 Command discard_command();
