@@ -19,10 +19,12 @@ image:
   pullSecrets: []
 
 # Required. A Secret whose keys become environment variables. It must contain QUEEN_RAFT_TOKEN, and is the place for
-# JWT_SECRET, QUEEN_ENCRYPTION_KEY, QUEEN_S3_SECRET_KEY and the proxy's secrets.
+# QUEEN_ENCRYPTION_KEY, QUEEN_S3_SECRET_KEY and the proxy's secrets. A JWT_SECRET in it replaces the one that the chart
+# generates. Put one there if you deploy the output of `helm template`, as Argo CD does, which has a new one each time.
 existingSecret: ""
 
 # Other settings, by their names in docs/reference/configuration.md. Values must be strings.
+# Clients need a token unless JWT_ENABLED is "false" here.
 settings: {}
 
 tls:
@@ -32,8 +34,8 @@ tls:
   # each renewal, and before the old certificate expires, run kubectl rollout restart.
   peerSecretName: ""
 
-# Serves tenants on port 6711, through a Service of its own. Port 6632 bypasses the proxy, so this also turns on JWT_ENABLED,
-# for which the Secret needs JWT_SECRET or another key, and QUEEN_PROXY_ENFORCE. Either can be overridden under settings.
+# Serves tenants on port 6711, through a Service of its own. It also turns on QUEEN_PROXY_ENFORCE, which can be
+# overridden under settings.
 proxy:
   enabled: false
   serviceType: ClusterIP
@@ -71,7 +73,7 @@ networkPolicy:
 # Creates a PodMonitor for the Prometheus operator, with the labels that deploy/monitoring expects.
 podMonitor:
   enabled: false
-  # Needed with JWT_ENABLED: a Secret whose key `token` is a read-only token that is not bound to a tenant.
+  # Needed unless JWT_ENABLED is off: a Secret whose key `token` is a read-only token that is not bound to a tenant.
   tokenSecret: ""
   # More fields of its endpoint, such as tlsConfig.
   endpoint: {}

@@ -1,8 +1,10 @@
 """The files of deploy/. Their own tools check them here; test_image.py and test_systemd_unit.py start them."""
 
+import base64
 import json
 import os
 import re
+import shlex
 import shutil
 
 import jwt
@@ -16,6 +18,7 @@ from harness import BINARY, QUEENCTL, ROOT, Broker
 from kafka_support import Kafka, bootstrap_of
 from ports import free_port
 from requirements import require
+from tokens import call, verdict
 from waiting import wait_until
 
 
@@ -102,7 +105,7 @@ def test_the_chart_rejects_bad_values(values, error):
 @pytest.mark.parametrize(
     "values, ports, switches",
     [
-        ({}, [6632], [None, None]),
+        ({}, [6632], ["true", None]),
         ({"proxy": {"enabled": True}}, [6711], ["true", "true"]),
         ({**ALL_FEATURES, "settings": {"QUEEN_PROXY_ENFORCE": "false"}}, [6632, 9092, 6711], ["true", "false"]),
     ],
@@ -139,7 +142,11 @@ def test_a_node_accepts_the_placement_of_the_chart_even_without_a_zone():
         for variable in stateful_set["spec"]["template"]["spec"]["containers"][0]["env"]
     }
     assert [settings[f"QUEEN_RAFT_{name}"] for name in ("REPLICAS", "GROUPS", "ZONE")] == ["3", "12", ""]
-    done = run(BINARY, "--check-config", env={**settings, "HOSTNAME": "queen-5", "QUEEN_RAFT_TOKEN": TOKEN})
+    done = run(
+        BINARY,
+        "--check-config",
+        env={**settings, "HOSTNAME": "queen-5", "QUEEN_RAFT_TOKEN": TOKEN, "JWT_SECRET": TOKEN},
+    )
     assert done.returncode == 0, done.stderr
 
 
@@ -188,21 +195,43 @@ def test_nodes_with_the_settings_of_the_chart_form_a_cluster(start_nodes, work):
     assert kafka.produce("clicks", [{"value": "1"}]) == [0]
 
 
-@pytest.mark.parametrize("value, warns", [("false", True), ("true", False)])
-def test_the_notes_of_the_chart_warn_unless_authentication_is_on(value, warns):
-    done = run(
-        "helm",
-        "install",
-        "queen",
-        CHART,
-        "--dry-run=client",
-        "--set",
-        "existingSecret=queen",
-        "--set-string",
-        f"settings.JWT_ENABLED={value}",
-    )
+def notes_with(*settings: str) -> str:
+    values = [word for one in settings for word in ("--set-string", f"settings.{one}")]
+    done = run("helm", "install", "queen", CHART, "--dry-run=client", "--set", "existingSecret=queen", *values)
     assert done.returncode == 0, done.stderr
-    assert ("can read and delete all data" in done.stdout) == warns
+    return done.stdout.partition("NOTES:")[2]
+
+
+def test_the_notes_of_the_chart_warn_only_if_authentication_is_turned_off():
+    assert "can read and delete all data" in notes_with("JWT_ENABLED=false")
+    assert "can read and delete all data" not in notes_with()
+
+
+def test_the_chart_is_closed_by_default_and_its_notes_give_a_token(make_broker):
+    documents = rendered({"existingSecret": "queen"})
+    [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+    secret = only(documents, "Secret")
+    assert [source["secretRef"]["name"] for source in container["envFrom"]] == [secret["metadata"]["name"], "queen"]
+    assert secret["data"] != only(rendered({"existingSecret": "queen"}), "Secret")["data"]
+
+    settings = {name: base64.b64decode(value).decode() for name, value in secret["data"].items()}
+    settings |= {one["name"]: one["value"] for one in container["env"] if one["name"].startswith("JWT_")}
+    node = make_broker(**settings).start()
+    assert verdict(node, None) == "Authentication required"
+
+    minted = run(QUEENCTL, *shlex.split(re.search(r"exec queen-0 -- queenctl (.*)", notes_with())[1]), env=settings)
+    assert minted.returncode == 0, minted.stderr
+    assert call(node, minted.stdout.strip(), path="/api/v1/system/settings").ok
+
+
+@pytest.mark.parametrize(
+    "settings", [{"JWT_ENABLED": "false"}, {"JWT_ALGORITHM": "auto", "JWT_JWKS_URL": "https://keys.example/"}]
+)
+def test_the_chart_generates_no_secret_that_the_values_do_not_need(settings):
+    documents = rendered({"existingSecret": "queen", "settings": settings})
+    [container] = only(documents, "StatefulSet")["spec"]["template"]["spec"]["containers"]
+    assert "Secret" not in [document["kind"] for document in documents]
+    assert container["envFrom"] == [{"secretRef": {"name": "queen"}}]
 
 
 def test_the_restore_steps_match_the_chart():

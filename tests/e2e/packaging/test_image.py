@@ -213,7 +213,7 @@ def test_the_pods_of_the_chart_form_a_cluster_that_a_replaced_pod_rejoins(podman
     )
     podman.shell(
         "chmod -R a+rX ca; podman load --input *.image.tar; podman network create pods; "
-        "podman secret create queen secret.json"
+        "podman secret create queen secret.json; podman secret create queen-jwt secret.json"
     )
     for ordinal in range(3):
         play_pod(podman, ordinal)

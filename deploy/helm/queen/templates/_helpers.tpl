@@ -65,11 +65,18 @@ QUEEN_PROXY_PORT: "6711"
 {{- define "queen.userSettings" -}}
 {{- /* A pod's own name may not resolve yet when it starts, so the peer port does not bind that. */ -}}
 {{- $listeners := dict "QUEEN_BIND_ADDR" "0.0.0.0" "QUEEN_RAFT_LISTEN" "0.0.0.0:7400" -}}
-{{- $ofProxy := .Values.proxy.enabled | ternary (dict "JWT_ENABLED" "true" "QUEEN_PROXY_ENFORCE" "true") dict -}}
-{{- mergeOverwrite $listeners $ofProxy .Values.settings | toYaml -}}
+{{- $ofProxy := .Values.proxy.enabled | ternary (dict "QUEEN_PROXY_ENFORCE" "true") dict -}}
+{{- mergeOverwrite $listeners (dict "JWT_ENABLED" "true") $ofProxy .Values.settings | toYaml -}}
 {{- end -}}
 
-{{/* Not empty if the values turn JWT_ENABLED on. The Secret may also do that. */}}
+{{/* Not empty unless the values turn JWT_ENABLED off. */}}
 {{- define "queen.requiresTokens" -}}
 {{- if has (get (include "queen.userSettings" . | fromYaml) "JWT_ENABLED" | lower) (list "true" "1" "yes" "on") }}true{{ end -}}
+{{- end -}}
+
+{{/* Not empty if the chart generates a JWT_SECRET: tokens are required, and the values name no other key or issuer. */}}
+{{- define "queen.generatesSecret" -}}
+{{- $otherKeys := pick .Values.settings "JWT_SECRET" "JWT_SECRET_FILE" "JWT_PUBLIC_KEY" "JWT_PUBLIC_KEY_FILE" "JWT_JWKS_URL" "QUEEN_OIDC_ROLES" -}}
+{{- $isHmac := hasPrefix "HS" (.Values.settings.JWT_ALGORITHM | default "HS256") -}}
+{{- if and (include "queen.requiresTokens" .) $isHmac (not $otherKeys) }}true{{ end -}}
 {{- end -}}

@@ -1,7 +1,7 @@
 {{- if .Values.podMonitor.enabled }}
 {{- $mayScrape := or .Values.podMonitor.tokenSecret (.Values.podMonitor.endpoint).authorization (contains "/metrics/" (.Values.settings.JWT_SKIP_PATHS | default "")) }}
 {{- if and (include "queen.requiresTokens" .) (not $mayScrape) }}
-{{- fail "with JWT_ENABLED the metrics need a token: set podMonitor.tokenSecret, or add /metrics/prometheus to settings.JWT_SKIP_PATHS" }}
+{{- fail "the metrics need a token: set podMonitor.tokenSecret, or add /metrics/prometheus to settings.JWT_SKIP_PATHS" }}
 {{- end }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor

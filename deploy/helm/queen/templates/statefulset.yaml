@@ -58,7 +58,12 @@ spec:
         - name: queen
           image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          # The last source of a variable wins, so existingSecret can replace the generated JWT_SECRET.
           envFrom:
+            {{- if include "queen.generatesSecret" . }}
+            - secretRef:
+                name: {{ $name }}-jwt
+            {{- end }}
             - secretRef:
                 name: {{ $secret | quote }}
           env:
