@@ -51,7 +51,7 @@ def test_a_token_follows_the_settings_of_the_node(make_broker):
     "settings, options, reason",
     [
         ({}, ("--role", "admin"), "pass --secret-file"),
-        ({}, ("--role", "admin", "--secret-file", "/nonexistent"), "/nonexistent"),
+        ({}, ("--role", "admin", "--secret-file", "/nonexistent"), "cannot be read"),
         (HMAC_SETTINGS, ("--role", "root"), "use admin, read-write"),
         (HMAC_SETTINGS, ("--role", "admin", "--ttl", "30"), "--ttl"),
         (HMAC_SETTINGS, ("--role", "admin", "--grants", '[{"queue":"a"}]'), "grants[0].ops"),

@@ -95,6 +95,37 @@ def test_a_malformed_grant_is_refused_with_its_field_and_rule_and_so_is_its_toke
     assert call(node, ROOT, path=RULES).json()["subjects"] == []
 
 
+@pytest.mark.parametrize("padded", ["carol ", " carol", "carol\n", "carol\u00a0", "\ufeffcarol"])
+def test_a_padded_subject_is_refused_in_a_rule_a_check_and_a_token(node, padded):
+    question = {"subject": padded, "op": "produce", "queue": "a"}
+    for response in (
+        put_rules(node, urllib.parse.quote(padded), []),
+        call(node, ROOT, "POST", "/api/v1/access/check", json=question),
+    ):
+        assert response.status_code == 400
+        assert response.json()["error"].endswith("write carol")
+    assert "Token claim sub begins or ends" in verdict(node, token(role="admin", sub=padded))
+
+
+def test_a_blocked_subject_stays_blocked_after_a_purge(make_broker):
+    node = make_broker(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant", QUEEN_KV_REQUIRE_GRANT="false").start()
+    tenant = "01b7c0de-0001-7aaa-8bbb-00000000000a"
+    operator, admin, blocked = (
+        token(role="admin", sub=subject, tenant=of) for subject, of in [("ops", "*"), ("ada", tenant), ("eve", tenant)]
+    )
+
+    set_rules(node, "eve", [], by=admin)
+    assert reachable(node, admin) == "abc"
+    namespaces = ("0", "z")  # on both sides of the namespace of the rules
+    writes = [{"op": "put", "ns": ns, "key": "k", "value": 1, "forever": True} for ns in namespaces]
+    assert call(node, admin, "POST", "/api/v1/kv", json={"operations": writes}).ok
+    wait_until(lambda: not call(node, operator, "DELETE", f"/api/v1/resources/tenant?tenant={tenant}").json()["found"])
+    assert call(node, admin).json()["queues"] == []
+    assert [call(node, admin, path=f"/api/v1/kv/{ns}/k").json()["found"] for ns in namespaces] == [False, False]
+    assert [rules["subject"] for rules in call(node, admin, path=RULES).json()["subjects"]] == ["eve"]
+    assert reachable(node, blocked) == ""
+
+
 def test_the_largest_rules_are_stored(node):
     grants = [
         {**dict.fromkeys(["queue", "partition", "group"], f"{n:0255}"), "ops": ["consume"]} for n in range(255)
@@ -303,7 +334,7 @@ def test_rules_survive_a_kill_and_a_restore(node, make_broker, work):
         assert call(one, ROOT, path=RULES).json()["subjects"] == stored
 
 
-def test_rules_belong_to_one_tenant_and_are_purged_with_it(make_broker):
+def test_rules_belong_to_one_tenant_and_can_be_purged_with_it(make_broker):
     node = make_broker(**HMAC_SETTINGS, JWT_TENANT_CLAIM="tenant").start()
     tenants = {queue: f"01b7c0de-0001-7aaa-8bbb-00000000000{queue}" for queue in "ab"}
     for queue, tenant in tenants.items():
@@ -314,7 +345,12 @@ def test_rules_belong_to_one_tenant_and_are_purged_with_it(make_broker):
     ]
     wait_until(
         lambda: (
-            call(node, token(role="admin", tenant="*"), "DELETE", f"/api/v1/resources/tenant?tenant={tenants['a']}")
+            call(
+                node,
+                token(role="admin", tenant="*"),
+                "DELETE",
+                f"/api/v1/resources/tenant?tenant={tenants['a']}&withRules=true",
+            )
             .json()
             .get("found")
             is False

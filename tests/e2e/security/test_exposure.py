@@ -9,7 +9,7 @@ from ctl_runner import Ctl
 from harness import BINARY
 from kafka_support import kafka_env
 from ports import free_port, is_listening
-from tokens import HMAC_SETTINGS, SECRET, bearer, token
+from tokens import HMAC_SETTINGS, SECRET, KeyServer, bearer, token
 from waiting import wait_until
 
 CLUSTER = {
@@ -64,8 +64,9 @@ def test_the_log_the_advice_and_doctor_warn_of_an_open_port(make_broker):
         ({"QUEEN_ACCESS_DEFAULT": "nothing"}, "set JWT_ENABLED=true"),
         ({"JWT_ENABLED": "true", "JWT_SECRET": "x"}, "use at least 32"),
         (PROXY_BESIDE_THE_BROKER, "anyone bypasses the proxy"),
+        ({"JWT_ENABLED": "true", "JWT_ALGORITHM": "auto", "JWT_JWKS_URL": "http://keys.example/"}, "use https"),
     ],
-    ids=["peer port", "secret", "access default", "short secret", "proxy"],
+    ids=["peer port", "secret", "access default", "short secret", "proxy", "keys over plain HTTP"],
 )
 def test_a_way_around_protection_stops_the_start_unless_it_is_allowed(settings, remedy):
     refused = check_config(**settings)
@@ -109,13 +110,14 @@ def test_a_setting_makes_the_metrics_public(make_broker):
 SIGNED_JWKS = {
     "JWT_ENABLED": "true",
     "JWT_ALGORITHM": "RS256",
-    "JWT_JWKS_URL": "http://keys.invalid/keys?signature=private",
+    "JWT_JWKS_URL": "https://keys.invalid/keys?signature=private",
 }
 
 
 def test_the_query_of_a_url_is_not_logged(make_broker):
-    broker = make_broker(**SIGNED_JWKS).start()
-    assert "http://keys.invalid/keys?<masked>" in broker.log()
+    with KeyServer() as keys:
+        broker = make_broker(**SIGNED_JWKS | {"JWT_JWKS_URL": keys.url + "?signature=private"}).start()
+    assert keys.url + "?<masked>" in broker.log()
     assert "private" not in broker.log()
 
 

@@ -1,11 +1,13 @@
 """Requests whose effects reach beyond the names in them. test_non_interference.py searches for more."""
 
 import pytest
+from confluent_kafka import TopicPartition
 from kafka.record import MemoryRecords
 
-from kafka_support import bootstrap_of, kafka_env
+from kafka_support import bootstrap_of, kafka_env, poll
 from schemas import call, error_codes
 from test_kafka_grants import TOPIC_REFUSED, create, log_in
+from test_kafka_login import logged_in
 from tokens import HMAC_SETTINGS, token
 from twin_calls import Caller
 
@@ -41,6 +43,25 @@ def test_the_group_of_one_device_does_not_fill_an_ephemeral_queue_for_another(no
         two.call("ephemeral/push", {"queue": "t", "partition": "two", "messages": [{"payload": number}]})
         received += two.ok("ephemeral/pop?queue=t&partition=two&group=two&commitOnDelivery=true")["messages"]
     assert [message["payload"] for message in received] == list(range(40))
+
+
+def test_the_pop_of_one_partition_does_not_keep_a_kafka_group_from_the_others(node, admin):
+    with log_in(bootstrap_of(node), ADMIN) as connection:
+        assert not create(connection, b"number")
+    admin.ok("push", {"items": [{"queue": "t", "partition": name, "payload": name} for name in "01"]})
+    device = caller_with(node, DEVICE, "0")
+    own_partition = "pop/queue/t/partition/0?consumerGroup=billing&subscriptionMode=all"
+    assert len(device.ok(own_partition)["messages"]) == 1
+
+    with logged_in(node, ADMIN).consumer({"group.id": "billing", "auto.offset.reset": "earliest"}) as consumer:
+        consumer.subscribe(["t"])
+        records = poll(consumer, 1)
+        assert records[0].error() is None
+        records += poll(consumer, 1)
+        assert {record.partition() for record in records} == {0, 1}
+        consumer.commit(offsets=[TopicPartition("t", 1, 1)], asynchronous=False)
+        assert consumer.committed([TopicPartition("t", 1)])[0].offset == 1
+    assert device.call(own_partition).status == 409
 
 
 # ---- A lease names its group ----
@@ -119,9 +140,10 @@ def test_a_label_needs_its_own_grant(node, admin, label):
     assert granted.ok("configure", {"queue": "a.x", label: "b"})[label] == "b"
 
 
-def test_a_label_of_the_name_and_one_that_the_queue_has_need_no_grant(node, admin):
+def test_a_label_that_the_grant_spells_out_and_one_that_the_queue_has_need_no_grant(node, admin):
     eve = caller_with(node, [MANAGES_A])
-    eve.ok("configure", {"queue": "a.x", "namespace": "a", "task": "x"})
+    assert eve.call("configure", {"queue": "a.x", "task": "x"}).status == 403
+    eve.ok("configure", {"queue": "a.x", "namespace": "a"})
     admin.ok("configure", {"queue": "a.x", "namespace": "b"})
     eve.ok("configure", {"queue": "a.x", "namespace": "b", "mode": "replace"})
 

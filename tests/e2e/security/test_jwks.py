@@ -9,7 +9,10 @@ import pytest
 import requests
 
 from certificates import Authority
-from tokens import KeyServer, bearer, jwk, private_key, token, verdict
+from kafka_support import bootstrap_of, kafka_env
+from schemas import call as call_kafka
+from test_kafka_frames import Connection
+from tokens import KeyServer, bearer, call, jwk, private_key, token, verdict
 from waiting import wait_until
 
 
@@ -27,6 +30,45 @@ def test_the_first_token_of_a_new_key_works_and_a_removed_key_does_not(make_brok
         assert verdict(broker, signed_by("two")) == "ok"
         assert keys.fetches == 2
         assert verdict(broker, signed_by("one", "RS256")) == "Unknown key ID"
+
+
+SASL_AUTHENTICATION_FAILED = 58
+
+
+def kafka_login(broker, credential: str) -> int | None:
+    """Returns the error code, or None if the node closes the connection, after which clients try again."""
+    with Connection(bootstrap_of(broker)) as connection:
+        call_kafka(connection, "SaslHandshake", 1, mechanism=b"PLAIN")
+        response = call_kafka(connection, "SaslAuthenticate", 1, auth_bytes=f"\0any\0{credential}".encode())
+    return response and response["error_code"]
+
+
+def test_a_node_that_starts_without_its_keys_lets_clients_try_again(make_broker):
+    with KeyServer(jwk("EdDSA", "one")) as keys:
+        keys.status = 503
+        broker = make_broker(**kafka_env(**keys.settings), JWT_JWKS_REFRESH_INTERVAL="1").start()
+        assert kafka_login(broker, signed_by("one")) is None
+        refused = call(broker, signed_by("one"))
+        assert (refused.status_code, refused.json()["code"]) == (503, "unavailable")
+
+        keys.status = 200
+        assert wait_until(lambda: kafka_login(broker, signed_by("one")), lambda code: code is not None) == 0
+
+
+def test_a_kafka_login_fails_only_for_a_key_that_a_later_fetch_lacks(make_broker):
+    with KeyServer(jwk("EdDSA", "one")) as keys:
+        broker = make_broker(**kafka_env(**keys.settings)).start()
+        assert kafka_login(broker, signed_by("two")) == SASL_AUTHENTICATION_FAILED
+        keys.publish(jwk("EdDSA", "two"))
+        assert kafka_login(broker, signed_by("two")) in (None, 0)  # the next fetch may not be due yet
+
+
+def test_the_first_token_of_a_new_key_works_without_a_key_id(make_broker):
+    with KeyServer(jwk("EdDSA", "one")) as keys:
+        broker = make_broker(**keys.settings).start()
+        wait_until(lambda: "jwks_loaded" in broker.log())
+        keys.publish(jwk("EdDSA", "two"))
+        assert verdict(broker, jwt.encode({"role": "admin"}, private_key("EdDSA", "two"), "EdDSA")) == "ok"
 
 
 def test_use_and_alg_restrict_a_key(make_broker):
@@ -96,7 +138,7 @@ def test_keys_are_taken_only_from_a_trusted_and_bounded_response(make_broker, wo
         if fault == "redirect to http":
             keys.status, keys.location = 302, plain.url
         broker = make_broker(**keys.settings, SSL_CERT_FILE=str(ca_file)).start()
-        assert verdict(broker, signed_by("one")) == ("Unknown key ID" if fault else "ok")
+        assert call(broker, signed_by("one")).status_code == (503 if fault else 200)
         assert ("jwks_fetch_failed" in broker.log()) == bool(fault)
         assert plain.fetches == 0
         assert broker.terminate() == 0

@@ -196,16 +196,16 @@ def audit_fields(broker, marker: str) -> dict[str, str]:
 
 
 def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
-    forged, query = "x actor=token:alice status=200 %20", f"consumerGroup=&consumerGroup={'p' * 2000}&queue=hidden"
+    forged, query = "x actor=token:alice status=200 %20", f"consumerGroup={'p' * 2000}&queue=hidden"
     call(node, None, "DELETE", "/api/v1/resources/queues/forged?" + "p" * 2000, headers={"x-queen-tenant": forged})
     fields = audit_fields(node, "queues/forged")
     assert fields["tenant_header"] == forged
     assert fields["actor"] == "anonymous"
     assert fields["status"] == "401"
     assert fields["path"].endswith("p[truncated]")
-    assert call(node, token(**CLAIMS, sub=forged + "\u2028\x7f"), "DELETE", "/api/v1/dlq?" + query).ok
+    assert call(node, token(**CLAIMS, sub=forged + "\x7f\u2028"), "DELETE", "/api/v1/dlq?" + query).ok
     fields = audit_fields(node, "/api/v1/dlq?consumerGroup")
-    assert fields["actor"] == f"token:{forged}\u2028\x7f"
+    assert fields["actor"] == f"token:{forged}\x7f\u2028"
     assert fields["path"] == "/api/v1/dlq?" + query
 
 
@@ -295,6 +295,18 @@ def test_settings_that_could_never_verify_a_token_stop_the_boot(make_broker):
         log = broker.log()
         assert text in log, log
         assert SECRET not in log, log
+
+
+def test_a_token_with_an_audience_is_refused_unless_the_node_has_one(make_broker):
+    broker = make_broker(**HMAC_SETTINGS).start()
+    for audience in ("payroll", ["payroll", "mail"], [], ""):
+        assert "JWT_AUDIENCE is not set" in verdict(broker, token(role="admin", aud=audience))
+    assert verdict(broker, token(role="admin")) == "ok"
+
+    wait_until(lambda: "token_audience_refused" in broker.log())
+    first = next(line for line in broker.log().splitlines() if "token_audience_refused" in line)
+    assert "JWT_AUDIENCE" in first
+    assert "payroll" in first
 
 
 def test_settings_are_not_checked_while_authentication_is_off(make_broker):

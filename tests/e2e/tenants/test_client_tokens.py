@@ -9,6 +9,7 @@ import http.client
 import json
 import struct
 import time
+import urllib.parse
 import uuid
 
 import pytest
@@ -319,6 +320,33 @@ def test_a_check_uses_the_grants_of_a_key_of_the_same_cluster(proxy, tenant, fle
     assert tenant.post("/api/v1/access/check", question).json()["allowed"] is False
 
 
+def test_a_subject_that_no_credential_has_is_refused_with_the_right_one(tenant):
+    key_id = tenant.with_new_key(name="Reports").ids["key_id"]
+    key, user = f"key:{key_id}", "user:carol@a.example"
+    for written, remedy in [
+        ("carol@a.example", user),
+        ("User:Carol@a.example ", user),
+        ("Reports", key),
+        ("key:reports", key),
+        (key_id, key),
+        (key.upper(), key),
+        (f"{key}/dev-1", "block it"),
+        ("dev-1", "block it"),
+    ]:
+        for response in (
+            tenant.request("PUT", "/api/v1/access/rules/" + urllib.parse.quote(written, safe=""), {"grants": []}),
+            tenant.post("/api/v1/access/check", {"subject": written, "op": "read", "queue": "q"}),
+        ):
+            assert response.status_code == 400, written
+            assert response.json()["error"].endswith(remedy), written
+    assert tenant.get("/api/v1/access/rules").json()["subjects"] == []
+
+
+def test_a_padded_client_can_be_neither_blocked_nor_minted(fleet):
+    assert control(fleet, "POST", "/blocks", {"sub": "dev-1 "}).status_code == 400
+    assert fleet.post(TOKENS, {"sub": "dev-1 "}).status_code == 400
+
+
 def test_the_console_is_no_way_around_grants_or_rules(proxy):
     tenant, _ = proxy.provision("console", password=PASSWORD), proxy.provision("ops", password=PASSWORD)
     admin = log_in(tenant)
@@ -464,7 +492,8 @@ def test_rules_need_the_exact_subject_and_only_shrink_above_the_storage_quota(pr
     def put(subject: str, grants: list) -> int:
         return tenant.request("PUT", f"/api/v1/access/rules/{subject}", {"grants": grants}).status_code
 
-    assert [put("user:Ada@a.example", []), put("worker", OWN_PARTITION)] == [400, 200]
+    ada, bob = "user:ada@a.example", "user:bob@a.example"
+    assert [put("user:Ada@a.example", []), put(ada, OWN_PARTITION)] == [400, 200]
     assert proxy.cp("PUT", f"/clusters/{tenant.ids['cluster_id']}/overrides", {"max_retained_bytes": 1}).ok
     wait_until(lambda: push_outcome(tenant) == (403, "storage_quota_exceeded"), interval=0.2)
-    assert [put("worker", OWN_PARTITION + EVERY_QUEUE), put("worker", []), put("other", [])] == [403, 200, 200]
+    assert [put(ada, OWN_PARTITION + EVERY_QUEUE), put(ada, []), put(bob, [])] == [403, 200, 200]

@@ -173,7 +173,7 @@ def populate(tenant) -> dict[str, str]:
         "namespace": "queen",
         "table": "q",
         "path": "namespaces",
-        "subject": "s",
+        "subject": "user:s@a.example",
     }
     tenant.push(
         [{"queue": "q", "partition": "p", "transactionId": name, "payload": SECRET} for name in ("dead", "leased")]
@@ -208,7 +208,7 @@ def populate(tenant) -> dict[str, str]:
         {"transactionId": "dead", "partitionId": ids["partitionId"], "traceNames": ["named"], "data": {"text": SECRET}},
     )
     succeed(tenant, "POST", "/api/v1/ephemeral/push", {"queue": "q", "messages": [{"payload": SECRET}]})
-    succeed(tenant, "PUT", "/api/v1/access/rules/s", {"grants": [{"queue": SECRET, "ops": ["read"]}]})
+    succeed(tenant, "PUT", "/api/v1/access/rules/user:s@a.example", {"grants": [{"queue": SECRET, "ops": ["read"]}]})
     succeed(tenant, "PUT", f"/api/v1/connectors/{ids['name']}", connector(SECRET))
     return ids
 
@@ -295,7 +295,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/connectors/{name}/check": connector("q"),
         "/connectors/{name}/resync": {},
         "/access/rules/{subject}": {"grants": []},
-        "/access/check": {"subject": "s", "op": "read", "queue": "q"},
+        "/access/check": {"subject": "user:s@a.example", "op": "read", "queue": "q"},
         "/access/self": {"checks": []},
         "/streams/v1/queries": {"name": "s", "source_queue": "q", "config_hash": "other", "reset": True},
         "/streams/v1/state/get": stream,
@@ -316,6 +316,8 @@ def use_ids(client, routes, ids: dict[str, str]) -> dict[tuple[str, str], str]:
             continue
         body = bodies(ids)[path.removeprefix("/api/v1")] if method in ("POST", "PUT") else None
         query = {"queue": "q", "consumerGroup": "g"} if re.search("/pop|/dlq(-signatures)?$", path) else None
+        if path == "/api/v1/ephemeral/pop":
+            query = {"queue": "q", "group": "g"}
         if path.endswith("/search"):
             query = {"id": "leased"}
         response = client.request(method, path.format(**ids), body, params=query)
