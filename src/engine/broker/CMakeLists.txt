@@ -38,6 +38,7 @@ queen_add_module(broker
   jobs/reclaimer.cc
   jobs/redrive_runner.cc
   jobs/release_tracker.cc
+  jobs/remnant_release.cc
   jobs/retention_scanner.cc
   jobs/retention_schedule.cc
   jobs/row_evictor.cc

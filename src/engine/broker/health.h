@@ -19,6 +19,7 @@ namespace queen::broker {
 struct RetentionHold {
   std::string tenant, queue, sink;
   std::uint64_t bytes = 0;
+  std::uint64_t removed_messages = 0;  // how many of the messages have left the queue, which may be deleted
 };
 
 // The status of the log cleaner, which compacts Kafka topics. The totals are since the process started.

@@ -25,6 +25,9 @@ struct ChangedEntry {
   std::uint32_t limit = 1000;
   // If set, each partition's first offset at or after this time, in µs, is looked up too.
   std::optional<std::int64_t> locate_us = {};
+  // Whether to include the messages that the log keeps only for a sink (query/read/sink_scan.h). A deleted
+  // queue then exists for as long as it has any.
+  bool with_remnants = false;
 };
 struct ChangedPartition {
   std::string name;

@@ -59,6 +59,7 @@ queen_add_module(machine
   plan/planner.cc
   plan/prefetch.cc
   plan/producers.cc
+  plan/remnants.cc
   plan/time_index.cc
   plan/tombstones.cc
   verify/check_state.cc)

@@ -17,6 +17,7 @@ queen_add_module(query
   read/locate.cc
   read/payload_decryptor.cc
   read/reader.cc
+  read/sink_scan.cc
   state/encryption_keys.cc
   state/erasure_reads.cc
   state/kv_reads.cc

@@ -23,6 +23,9 @@ struct FetchEntry {
   // If set, a Kafka batch that was stored as it arrived is returned without being decoded, unless some of its
   // messages have been removed. The first batch may begin before `offset`. See Message::batch_records.
   bool stored_batches = false;
+  // For sinks: if the queue's partition with this id has a remnant (query/read/sink_scan.h), it is read from
+  // the remnant's start on, whichever partition has the name now.
+  Pid remnant = {};
 };
 struct FetchEntryResponse {
   // The error of one partition of a fetch: empty, or one of UNKNOWN_TOPIC_OR_PARTITION, OFFSET_OUT_OF_RANGE,

@@ -15,6 +15,7 @@
 #include "query/history/history.h"
 #include "query/state/erasure_reads.h"
 #include "query/state/kv_reads.h"
+#include "query/store_scan.h"
 #include "sink/commit/tombstones.h"
 
 namespace queen::sink {
@@ -37,12 +38,15 @@ void read_tombstones(broker::Broker& broker, const std::string& tenant, const st
   page.more_tombstones = listed.truncated;
 }
 
+// Returns when the queue was created, or else its oldest partition with a remnant, if that is earlier.
 std::optional<std::int64_t> queue_created_at(broker::Broker& broker, const std::string& tenant,
                                              const std::string& name) {
-  for (const auto& queue : broker.admin().queues(tenant, query::QueueDetail::names).queues) {
-    if (queue.name == name) return queue.row.created_at;
-  }
-  return std::nullopt;
+  const auto view = broker.queries().state().rows().read();
+  std::optional<std::int64_t> created_at;
+  if (const auto totals = store::kRemnantTotals.get(view, {tenant, name})) created_at = totals->created_at;
+  if (const store::Queue* queue = view->find_queue(tenant, name); queue != nullptr && queue->row)
+    created_at = std::min(created_at.value_or(INT64_MAX), queue->row->created_at);
+  return created_at;
 }
 
 CallOutcome<ReadResponse> read_now(broker::Broker& broker, const std::string& tenant, std::string queue,
@@ -91,7 +95,8 @@ CallOutcome<FetchResponse> fetch_now(broker::Broker& broker, const std::string& 
                                   .partition = request.partition,
                                   .offset = request.offset,
                                   .bytes_max = request.bytes_max,
-                                  .whole_appends = true};
+                                  .whole_appends = true,
+                                  .remnant = request.pid};
     const auto response = broker.queries().fetch(tenant, {&entry, 1});
     if (!response) return tl::unexpected(call_error_of(response.error()));
     const query::FetchEntryResponse& read = response->front();
@@ -113,7 +118,8 @@ CallOutcome<ChangedPage> changed_now(broker::Broker& broker, const std::string& 
                                                          .since_us = request.since_us,
                                                          .after = request.after,
                                                          .limit = request.limit,
-                                                         .locate_us = request.locate_us}}};
+                                                         .locate_us = request.locate_us,
+                                                         .with_remnants = true}}};
   broker::ChangedResponse response = broker.queries().changed(tenant, entries);
   broker::ChangedEntryResponse& entry = response.entries[0];
 
@@ -262,6 +268,14 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
       std::vector<std::string> names;
       for (const auto& queue : broker.admin().queues(tenant, query::QueueDetail::names).queues)
         if (!queue.name.empty()) names.push_back(queue.name);
+
+      // A queue that is deleted during these two scans is found by the second.
+      query::each_row(broker.queries().state().rows(), store::kRemnantTotals,
+                      store::kRemnantTotals.prefix(tenant),
+                      [&](const store::View& view, const store::QueueKey& key) {
+                        if (!key.queue.empty() && view.find_queue(tenant, key.queue) == nullptr)
+                          names.push_back(key.queue);
+                      });
       done(std::move(names));
     });
   }

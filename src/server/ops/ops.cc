@@ -153,8 +153,9 @@ BOOST_DESCRIBE_STRUCT(NodeHealth, (),
 struct Hold {
   std::string_view tenant, queue, sink;
   std::uint64_t bytes;
+  Omitted<std::uint64_t> removed_messages{};
 };
-BOOST_DESCRIBE_STRUCT(Hold, (), (tenant, queue, sink, bytes))
+BOOST_DESCRIBE_STRUCT(Hold, (), (tenant, queue, sink, bytes, removed_messages))
 
 struct NodeStatus {
   std::string_view status = "ok", engine = "raft";
@@ -231,8 +232,10 @@ http::Response status_response(std::string_view s3_status, const GroupHealth& gr
   NodeStatus out;
   if (groups.front().cluster) out.raft = raft_state(groups);
   if (!health.retention_holds.empty()) out.retention_holds.emplace();
-  for (const auto& hold : health.retention_holds)
+  for (const auto& hold : health.retention_holds) {
     out.retention_holds->push_back({hold.tenant, hold.queue, hold.sink, hold.bytes});
+    if (hold.removed_messages > 0) out.retention_holds->back().removed_messages = hold.removed_messages;
+  }
   if (!s3_status.empty()) out.s3 = wire::raw(s3_status);
   return api::json_response(200, out);
 }

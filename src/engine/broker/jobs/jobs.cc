@@ -23,6 +23,7 @@ bool is_background_write(const machine::Effect& effect) {
   const auto* put = std::get_if<machine::KvPut>(&effect);
   return std::holds_alternative<machine::PartitionStartSet>(effect) ||
          std::holds_alternative<machine::BaseSet>(effect) ||
+         std::holds_alternative<machine::RemnantSet>(effect) ||
          std::holds_alternative<machine::BlockAppend>(effect) ||
          (put != nullptr && put->ns == machine::kSinkNamespace);
 }
@@ -74,6 +75,7 @@ void ReplicaJobs::start(ReplicaMetrics* metrics) {
   jobs_.add("redrives", on_the_leader, scans, Pace::normal, &RedriveRunner::run, redrives);
   jobs_.add("dead-letter-bounds", on_the_leader, scans, Pace::reclaim, trim_dead_letters, std::cref(context_),
             submit_);
+  jobs_.add("lake-wait", on_the_leader, scans, Pace::reclaim, release_remnants, std::cref(context_), submit_);
   jobs_.add("erasure-purge", on_every_node, files, Pace::normal, &Eraser::purge, &eraser_);
   jobs_.add("erasure-report", on_every_node, files, Pace::normal, &Eraser::report, &eraser_);
   jobs_.add("log-seal", on_every_node, files, Pace::reclaim, &Reclaimer::seal, &reclaimer_);

@@ -30,6 +30,9 @@ struct Sweep {
 // retention interval.
 Task<void> trim_dead_letters(const ReplicaContext& context, const Submit& submit, Job& job);
 
+// Deletes the remnants (machine/plan/remnants.cc) that have reached the lake, or have waited too long.
+Task<void> release_remnants(const ReplicaContext& context, const Submit& submit, Job& job);
+
 // Owns and runs the background jobs of one replica. Thread-safe, except where noted.
 class ReplicaJobs {
  public:

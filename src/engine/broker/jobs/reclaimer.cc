@@ -69,6 +69,15 @@ Reclaimer::Reclaimer(qlog::QueueLogs& logs, const store::SharedStore& store, Che
 std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const store::View& view,
                                                                         Pid pid) const {
   const auto row = view.partition(pid);
+  const auto remnant_key = store::kRemnantPids.get(view, pid.value);
+  const std::int64_t remnant_start =
+      remnant_key ? store::kRemnants.get(view, store::Encoded{*remnant_key}).value().first() : INT64_MAX;
+  if (!row && remnant_key) {
+    const store::RemnantKey key = store::kRemnants.fields_of(*remnant_key);
+    return Partition{.log = logs_.layout().of_partition(qlog::Layout::queue_id(key.tenant, key.queue), pid),
+                     .txns_start = static_cast<std::uint64_t>(remnant_start)};
+  }
+
   if (!row) {
     // No partition has this id, but Kafka compaction stores its output in the log under ids of its own. That
     // output must be kept as long as the table kBaseOwners maps the id to an existing partition.
@@ -82,7 +91,7 @@ std::optional<qlog::ReclamationHost::Partition> Reclaimer::partition_of(const st
   const bool has_pins =
       row->txns_start > 0 && (next_pin(view, pid, {}) || !ranges_pinned_by_leases(view, pid).empty());
   return Partition{.log = logs_.layout().of_partition(queue, pid),
-                   .txns_start = static_cast<std::uint64_t>(row->txns_start),
+                   .txns_start = static_cast<std::uint64_t>(std::min(row->txns_start, remnant_start)),
                    .has_pins = has_pins};
 }
 

@@ -33,6 +33,8 @@ void ReleaseTracker::before_apply(const machine::Entry& entry) {
     } else if (const auto* deleted = std::get_if<machine::QueueDelete>(&effect)) {
       if (const store::Queue* queue = store_.find_queue(deleted->tenant, deleted->queue))
         store::each_pid(store_, queue->id, Pid{}, add_deleted);
+    } else if (const auto* remnant = std::get_if<machine::RemnantSet>(&effect)) {
+      add_remnant(*remnant);
     } else if (std::holds_alternative<machine::TenantPurge>(effect)) {
       applying_.reset();
     }
@@ -45,6 +47,19 @@ void ReleaseTracker::add(Pid pid, std::uint64_t end) {
   if (end <= static_cast<std::uint64_t>(partition->txns_start)) return;
   const LogId log = layout_.of_partition(LogId{store_.queue(partition->queue)->hash}, pid);
   add_release(applying_, {log, end == Release::kWholeLog ? Pid{} : pid, end});
+}
+
+// A remnant that begins later, or ends, frees the records that nothing but it has kept.
+void ReleaseTracker::add_remnant(const machine::RemnantSet& effect) {
+  const store::RemnantKey& key = effect.key;
+  const auto old = store::kRemnants.get(store_, key);
+  if (effect.row && (!old || effect.row->first() == old->first())) return;
+
+  const LogId log = layout_.of_partition(qlog::Layout::queue_id(key.tenant, key.queue), key.pid);
+  const auto partition = store_.partition(key.pid);
+  if (!partition) return add_release(applying_, {log, Pid{}, Release::kWholeLog});
+  if (partition->txns_start > 0)
+    add_release(applying_, {log, key.pid, static_cast<std::uint64_t>(partition->txns_start)});
 }
 
 void ReleaseTracker::after_apply() {

@@ -38,6 +38,7 @@ class ReleaseTracker {
 
  private:
   void add(Pid pid, std::uint64_t end);
+  void add_remnant(const machine::RemnantSet& effect);
   void add_release(Releases& to, const Release& release) const;
 
   const store::Store& store_;

@@ -26,10 +26,20 @@ constexpr std::int64_t kLimitsHoldReportedUs = 10 * kMinuteUs;
 // Returns whether a sink that copies the queue to a bucket has asked retention to keep the messages that it
 // has not yet copied. It asks with a `hold:` KV row (docs/formats/bucket.md).
 bool sink_asks_for_hold(const store::View& view, const store::Queue& queue) {
-  return std::ranges::any_of(machine::sinks_mirroring(view, queue.tenant, queue.name),
-                             [&](const std::string& sink) {
-                               return machine::sink_row(view, queue.tenant, "hold:" + sink).has_value();
-                             });
+  return std::ranges::any_of(
+      machine::sinks_mirroring(view, queue.tenant, queue.name),
+      [&](const std::string& sink) { return machine::asks_for_hold(view, queue.tenant, sink); });
+}
+
+// Adds the messages that have left their queues, and wait for a sink, to the totals of the current scan.
+void count_remnants(const store::SharedStore& store, std::int64_t now_us, RetentionHolds& holds) {
+  query::each_row(
+      store, store::kRemnantTotals, {},
+      [&](const store::View& view, const store::QueueKey& name, const store::RemnantTotals& totals) {
+        const auto sink = machine::awaited_sink(view, name.tenant, name.queue, totals.sink_hold, now_us);
+        holds.add(name.tenant, name.queue, sink.name, static_cast<std::uint64_t>(totals.bytes),
+                  static_cast<std::uint64_t>(totals.messages));
+      });
 }
 
 }  // namespace
@@ -129,7 +139,10 @@ Task<void> RetentionScanner::run(Job& job) {
       const std::vector<Held> held = co_await visit(job, due);
       for (const Held& one : held) count_held(one);
       in_round = due.size() == bounds_.retention_partitions;
-      if (!in_round) holds_.end_round();
+      if (!in_round) {
+        count_remnants(store_, log_time_us(), holds_);
+        holds_.end_round();
+      }
       const std::int64_t now_us = clock_.mono_us();
       scan_at_us = in_round ? now_us + std::ssize(due) * kSecondUs / settings_.partitions_per_s
                             : std::max(round_at_us, now_us);
@@ -506,11 +519,11 @@ Task<void> RetentionScanner::send(Job& job) {
 }
 
 void RetentionHolds::add(const std::string& tenant, const std::string& queue, const std::string& sink,
-                         std::uint64_t bytes) {
-  if (bytes == 0) return;
+                         std::uint64_t bytes, std::uint64_t removed_messages) {
+  if (bytes == 0 && removed_messages == 0) return;
   const MutexLock lock(mutex_);
   RetentionHold& hold = counting_[{tenant, queue}];
-  hold = {tenant, queue, sink, hold.bytes + bytes};
+  hold = {tenant, queue, sink, hold.bytes + bytes, hold.removed_messages + removed_messages};
 }
 
 void RetentionHolds::end_round() {

@@ -43,7 +43,8 @@ std::optional<std::int64_t> sink_end_us(const store::View& view, std::string_vie
 class RetentionHolds {
  public:
   // Adds the bytes that one partition keeps for `sink` to the totals of the current retention scan.
-  void add(const std::string& tenant, const std::string& queue, const std::string& sink, std::uint64_t bytes);
+  void add(const std::string& tenant, const std::string& queue, const std::string& sink, std::uint64_t bytes,
+           std::uint64_t removed_messages = 0);
   // Ends a retention scan: makes its totals the result of list(), and starts to count from zero.
   void end_round();
 

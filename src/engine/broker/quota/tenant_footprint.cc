@@ -33,6 +33,10 @@ TenantFootprint measure_footprint(const query::StateReads& state, const std::str
     if (detail != NameDetail::none) out.names.try_emplace(name.queue);
   });
 
+  // Messages move from their queues to remnants, so those are scanned afterwards.
+  query::each_row(rows, store::kRemnantTotals, store::kRemnantTotals.prefix(tenant),
+                  [&](const store::RemnantTotals& remnants) { out.bytes += remnants.bytes; });
+
   if (detail != NameDetail::partitions) return out;
   for (auto& named : out.names) {
     query::each_partition(rows, tenant, named.first,

@@ -3,6 +3,7 @@
 #include "base/strings.h"
 #include "machine/apply/apply.h"
 #include "machine/model/row_lookup.h"
+#include "query/read/sink_scan.h"
 #include "query/store_scan.h"
 
 namespace queen::broker {
@@ -21,7 +22,11 @@ Task<RequestResult<std::vector<query::OffsetEntryResponse>>> Queries::offsets(
 
 ChangedEntryResponse Queries::changed_one(const std::string& tenant, const ChangedEntry& entry) {
   ChangedEntryResponse out;
-  if (machine::detail::queue_row(store_.read(), tenant, entry.queue) == nullptr) {
+  const auto exists = [&](const store::View& view) {
+    return machine::detail::queue_row(view, tenant, entry.queue) != nullptr ||
+           (entry.with_remnants && store::kRemnantTotals.contains(view, {tenant, entry.queue}));
+  };
+  if (!exists(store_.read())) {
     out.error = "UNKNOWN_TOPIC_OR_PARTITION";
     return out;
   }
@@ -35,11 +40,11 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
     }
   }
 
-  const auto visit = [&](const store::View& view, Pid pid, const store::Partition& row) {
+  const auto visit = [&](Pid pid, std::string_view name, const store::Partition& row) {
     if (out.partitions.size() == entry.limit) return false;
     after = pid.value;
     if (entry.since_us && row.last_write_at < *entry.since_us) return true;
-    out.partitions.push_back({.name = std::string(view.partition_name(pid)),
+    out.partitions.push_back({.name = std::string(name),
                               .id = row.uuid,
                               .last_offset = row.last_offset,
                               .log_start = static_cast<std::uint64_t>(row.log_start),
@@ -49,10 +54,17 @@ ChangedEntryResponse Queries::changed_one(const std::string& tenant, const Chang
     return true;
   };
 
-  query::PartitionScan scan(store_, tenant, entry.queue);
-  scan.start_at(Pid{after + 1});
-  scan.skip_older_than(entry.since_us);
-  scan.run(visit);
+  if (entry.with_remnants) {
+    query::each_partition_for_sink(store_, {tenant, entry.queue}, Pid{after + 1},
+                                   entry.since_us.value_or(INT64_MIN), visit);
+  } else {
+    query::PartitionScan scan(store_, tenant, entry.queue);
+    scan.start_at(Pid{after + 1});
+    scan.skip_older_than(entry.since_us);
+    scan.run([&](const store::View& view, Pid pid, const store::Partition& row) {
+      return visit(pid, view.partition_name(pid), row);
+    });
+  }
   if (out.partitions.size() == entry.limit) out.next = "p" + std::to_string(after);
 
   if (entry.locate_us)

@@ -42,6 +42,9 @@ struct LogOf : RoutingContext {
       return existing_or_system(layout.of_queue(effect.tenant, effect.queue));
     } else if constexpr (AnyEffectOf<E, RedriveSet, GroupRateSet>) {
       return existing_or_system(layout.of_queue(effect.key.tenant, effect.key.queue));
+    } else if constexpr (AnyEffectOf<E, RemnantSet>) {
+      return existing_or_system(
+          layout.of_partition(qlog::Layout::queue_id(effect.key.tenant, effect.key.queue), effect.key.pid));
     } else {
       static_assert(AnyEffectOf<E, Noop, GarbageAdd, DeleteChunk, KvPut, KvDelete, TraceAppend, TraceExpire,
                                 TraceDelete, ErasureSet, TimerUpsert, TimerDelete, TimerBackoff,

@@ -251,6 +251,31 @@ Status run(const EffectContext& context, const ErasureSet& effect) {
   return {};
 }
 
+Status run(const EffectContext& context, const RemnantSet& effect) {
+  const store::RemnantKey& key = effect.key;
+  const auto old = store::kRemnants.try_get(context.view, key);
+  if (!old) return old.error();
+  const auto stored_totals = store::kRemnantTotals.try_get(context.view, {key.tenant, key.queue});
+  if (!stored_totals) return stored_totals.error();
+
+  store::RemnantTotals totals = stored_totals->value_or(store::RemnantTotals());
+  if (*old) {
+    totals.add(**old, -1);
+    store::kRemnantPids.erase(context.view, key.pid.value);
+    store::kRemnantNames.erase(context.view, store::name_key_of(key, **old));
+  }
+  if (effect.row) {
+    totals.add(*effect.row, 1);
+    context.put(store::kRemnantPids, key.pid.value, store::kRemnants.key(key.tenant, key.queue, key.pid));
+    context.put(store::kRemnantNames, store::name_key_of(key, *effect.row), {});
+  }
+
+  context.set(store::kRemnants, key, effect.row);
+  context.set(store::kRemnantTotals, {key.tenant, key.queue},
+              totals.partitions > 0 ? std::optional(totals) : std::nullopt);
+  return {};
+}
+
 // Erases up to `effect.limit` rows of a deleted tenant. Trace events go first and through erase_trace(),
 // because their rows in the trace indexes must go with them.
 Status run(const EffectContext& context, const TenantPurge& effect) {

@@ -79,6 +79,7 @@ Status run(const EffectContext& context, const TraceAppend& effect);
 Status run(const EffectContext& context, const TraceExpire& effect);
 Status run(const EffectContext& context, const TraceDelete& effect);
 Status run(const EffectContext& context, const ErasureSet& effect);
+Status run(const EffectContext& context, const RemnantSet& effect);
 Status run(const EffectContext& context, const TimerUpsert& effect);
 Status run(const EffectContext& context, const TimerDelete& effect);
 Status run(const EffectContext& context, const TimerBackoff& effect);

@@ -242,7 +242,8 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
 // Does a bounded part of the work of deleting a partition, and sets `out.done` if that was the last. The dead
 // letters are deleted first. Then the partition is marked as deleted; garbage collection removes its other
 // rows later.
-void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, PurgeOutcome& out) {
+void delete_partition(Cycle& cycle, const Command& command, const Controlled& what, Unmirrored unmirrored,
+                      PurgeOutcome& out) {
   const Pid pid = *what.pid;
   const store::PartitionRow row = store::named_partition(cycle.view, pid).value();
   const std::size_t step = cycle.bounds.purge_rows;
@@ -260,7 +261,7 @@ void delete_partition(Cycle& cycle, const Command& command, const Controlled& wh
   out.messages = static_cast<std::uint64_t>(row.last_offset + 1 - row.log_start);
   const Uuid queue_uuid = what.queue->row->uuid;
   end_pause(cycle, command, {row.queue, std::nullopt, row.partition});
-  prepare_removal(cycle, {pid});
+  prepare_removal(cycle, {pid}, unmirrored);
   cycle.emit(GarbageAdd{queue_uuid, cycle.now, {pid}});
 }
 
@@ -341,7 +342,7 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
                                     *sink)};
 
   if (found->pid)
-    delete_partition(cycle, command, *found, out);
+    delete_partition(cycle, command, *found, body.force ? Unmirrored::lose : Unmirrored::keep, out);
   else
     purge_queue(cycle, *found->queue, out);
 

@@ -7,6 +7,7 @@
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/producers.h"
+#include "machine/plan/remnants.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -100,6 +101,7 @@ class PurgeStep {
   bool remove(Keyspace, const store::KvKey& key) { return emit(KvDelete{key.tenant, key.ns, key.key}); }
   bool remove(Keyspace, const store::SequenceKey& key) { return emit(SequenceSet{key, std::nullopt}); }
   bool remove(Keyspace, const store::ErasureKey& key) { return emit(ErasureSet{key, std::nullopt}); }
+  bool remove(Keyspace, const store::RemnantKey& key) { return emit(RemnantSet{key, std::nullopt}); }
   bool remove(Keyspace, const store::QuotaKey& key) {
     return emit(QuotaSet{key.kind, key.tenant, std::nullopt});
   }
@@ -129,12 +131,17 @@ class PurgeStep {
 
 }  // namespace
 
-void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids) {
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids, Unmirrored unmirrored) {
   std::vector<store::PartitionRow> partitions;
+  std::optional<RemnantKeeper> keeper;
   for (const Pid pid : pids) {
     auto row = store::named_partition(cycle.view, pid);
     if (!row) continue;
     cycle.dedup.removed(pid, row->last_offset + 1 - row->rows_start);
+
+    if (!keeper) keeper.emplace(cycle, *cycle.view.find_queue(row->tenant, row->queue));
+    if (unmirrored == Unmirrored::keep && keeper->keep_deleted(pid)) continue;
+    drop_remnant(cycle, pid);
     partitions.push_back(std::move(*row));
   }
   plan_tombstones(cycle, partitions);

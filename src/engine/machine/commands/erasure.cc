@@ -9,6 +9,7 @@
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/partition_start.h"
+#include "machine/plan/remnants.h"
 #include "machine/plan/time_index.h"
 #include "wire/json.h"
 
@@ -53,10 +54,11 @@ void store_erasure(Cycle& cycle, store::ErasureKey key, ErasureRow row) {
 }
 
 // Returns whether erasing a partition's data needs a dedicated function to delete its rows from `table`. The
-// tables of cursors, transaction ids and compacted records need none, because delete_messages() handles them.
+// tables of cursors, transaction ids, compacted records and remnants need none: they go with the messages.
 constexpr bool needs_erasing_step(const store::AnyTable& table) {
   return table.on_erase == store::OnErase::removed && table.keyspace != Keyspace::cursors &&
-         table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases;
+         table.keyspace != Keyspace::txns && table.keyspace != Keyspace::bases &&
+         table.keyspace != Keyspace::remnants;
 }
 
 // Plans one EraseCommand; erasure.h explains the order of the work.
@@ -103,6 +105,9 @@ class EraseStep {
     const GarbageOutcome garbage = plan(cycle_, command_, GarbageCommand{});
     if (garbage.more) return out_;
 
+    if (!erase_remnants(cycle_, {command_.tenant, body_.queue}, body_.partition, before_.value_or(INT64_MAX),
+                        cycle_.bounds.erase_rows, removed().messages))
+      return out_;
     if (pid_) delete_messages();
     finish(earlier);
     return out_;
@@ -190,6 +195,7 @@ class EraseStep {
   }
 
   bool has_timers_or_lake() const {
+    if (store::kRemnantTotals.contains(cycle_.view, {command_.tenant, body_.queue})) return true;
     for (const std::string& sink : sinks_with_lake(cycle_.view, command_.tenant, body_.queue))
       if (mirrored_before_us(cycle_.view, command_.tenant, body_.queue, sink, cycle_.now)) return true;
     return store::kTimers.count(cycle_.view, store::kTimers.prefix(command_.tenant, body_.queue), 1) > 0;

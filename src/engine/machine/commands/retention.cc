@@ -9,6 +9,7 @@
 
 #include "machine/model/retention_policy.h"
 #include "machine/plan/partition_start.h"
+#include "machine/plan/remnants.h"
 #include "store/typed/backlog.h"
 #include "store/typed/lookups.h"
 
@@ -50,8 +51,14 @@ class RetentionPlanner {
     const auto partition = cycle_.view.partition(move.pid);
     if (!partition || moved_.contains(move.pid.value)) return false;
     const store::Queue& queue = *cycle_.view.queue(partition->queue);
-    if (!move.remove)
-      return queue.row && advance_start(cycle_, move.pid, still_valid(move, *partition, queue));
+    if (!move.remove) {
+      if (!queue.row) return false;
+      const StartAdvance advance = still_valid(move, *partition, queue);
+      if (advance.messages.end > partition->log_start)
+        keepers_.try_emplace(queue.id, cycle_, queue)
+            .first->second.keep_expired(move.pid, advance.messages, move.log_timestamp);
+      return advance_start(cycle_, move.pid, advance);
+    }
 
     if (command_.cleanup_us <= 0 ||
         !partition_dead(cycle_.view, move.pid, *partition, cycle_.now, command_.cleanup_us))
@@ -156,6 +163,7 @@ class RetentionPlanner {
   // By queue: the timestamp from which retentionMessages and retentionBytes may remove nothing, because a
   // sink has yet to commit those messages.
   std::unordered_map<store::QueueId, std::int64_t> held_from_;
+  std::unordered_map<store::QueueId, RemnantKeeper> keepers_;
   std::map<Bytes, std::vector<store::PartitionRow>> removed_;  // the idle partitions deleted so far, by queue
   // The partitions that retention has already deleted, or removed old data from, in the log entry being
   // planned. It changes each at most once per entry.

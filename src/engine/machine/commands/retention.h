@@ -92,11 +92,48 @@ struct EvictRowsOutcome {
 };
 BOOST_DESCRIBE_STRUCT(EvictRowsOutcome, (), (held, resume_from))
 
-using RetentionFamily = Family<RetentionCommand, EvictRowsCommand>;
+// One step of deleting the remnants of a queue (machine/plan/remnants.cc) that have reached the lake, or have
+// waited too long. The queue need not exist. Requires upgrade_complete().
+struct RemnantReleaseCommand {
+  static constexpr std::size_t kCommandId = 45;
+  using Outcome = struct RemnantReleaseOutcome;
+  static constexpr StopsAt kStopsAt = StopsAt::end;
+  static constexpr ChargedUpTo kChargedUpTo = ChargedUpTo::unlimited;
+  std::string queue;
+  bool force = false;  // also delete the others, which the sink then records as lost
+  // The queue's table drops its records before this time, so deleted partitions need not keep them.
+  std::int64_t dropped_before = 0;
+  std::uint64_t from_pid = 0;  // the partition id at which this step begins; from the previous step's outcome
+
+  void check(CommandRules&) const {}
+  std::uint64_t estimated_bytes() const {
+    return kCommandBytes + kDefaultBounds.deletion_rows * kDeletionBytes;
+  }
+  bool grows() const { return false; }
+  bool advance(const Outcome& last);
+};
+BOOST_DESCRIBE_STRUCT(RemnantReleaseCommand, (), (queue, force, dropped_before, from_pid))
+
+struct RemnantReleaseOutcome {
+  static constexpr std::size_t kOutcomeId = 38;
+  std::uint64_t given_up = 0;                // at most this many of the deleted messages are not in the lake
+  std::optional<std::uint64_t> resume_from;  // the partition id for the next step; nullopt when done
+
+  void add(const RemnantReleaseOutcome& earlier) { given_up += earlier.given_up; }
+};
+BOOST_DESCRIBE_STRUCT(RemnantReleaseOutcome, (), (given_up, resume_from))
+
+inline bool RemnantReleaseCommand::advance(const Outcome& last) {
+  from_pid = last.resume_from.value_or(0);
+  return last.resume_from.has_value();
+}
+
+using RetentionFamily = Family<RetentionCommand, EvictRowsCommand, RemnantReleaseCommand>;
 
 namespace detail {
 RetentionOutcome plan(Cycle&, const Command&, const RetentionCommand&);
 EvictRowsOutcome plan(Cycle&, const Command&, const EvictRowsCommand&);
+RemnantReleaseOutcome plan(Cycle&, const Command&, const RemnantReleaseCommand&);
 }  // namespace detail
 
 }  // namespace queen::machine

@@ -11,7 +11,13 @@ namespace queen::machine {
 // backups from kDataVersionMin, which is that of release 0.1, to kDataVersion. A log entry is marked with the
 // lowest version that can represent its effects, so an entry may have a version below kDataVersionMin.
 inline constexpr std::uint32_t kDataVersionMin = 12;
-inline constexpr std::uint32_t kDataVersion = 19;
+inline constexpr std::uint32_t kDataVersion = 20;
+
+// Whether every member of a cluster at `data_version` runs this release. Until then, nothing may be written
+// or forwarded that the last release cannot read.
+constexpr bool upgrade_complete(std::uint32_t data_version) {
+  return data_version >= kDataVersion;
+}
 
 // Each constant below is the lowest data version (format version of the whole cluster) at which a feature may
 // be used.

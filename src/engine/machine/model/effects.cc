@@ -58,6 +58,7 @@ BOOST_DESCRIBE_STRUCT(BlockAppend, (), (chain, offset, pid))
 BOOST_DESCRIBE_STRUCT(TimeRangeSet, (), (pid, range))
 BOOST_DESCRIBE_STRUCT(CountsAdd, (), (tenant, queue, dropped, removed_dead_letters))
 BOOST_DESCRIBE_STRUCT(GroupRateSet, (), (key, empty_at))
+BOOST_DESCRIBE_STRUCT(RemnantSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(MembershipSet, (), (membership, data_version))
 BOOST_DESCRIBE_STRUCT(TenantPurge, (), (tenant, limit))
 

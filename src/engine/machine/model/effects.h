@@ -20,6 +20,7 @@
 #include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
+#include "store/schema/remnant_rows.h"
 #include "store/schema/rows.h"
 #include "store/schema/topic_rows.h"
 
@@ -373,6 +374,14 @@ struct GroupRateSet {
   std::optional<std::int64_t> empty_at;
 };
 
+// Stores the offsets of a partition that the log keeps for a sink, or deletes them if `row` is empty. The
+// partition and its queue need not exist.
+struct RemnantSet {
+  static constexpr EffectKind kKind{59, {20}};
+  store::RemnantKey key;
+  std::optional<store::RemnantRow> row;
+};
+
 namespace detail {
 using EffectVariant =
     std::variant<Noop, QueueUpsert, QueueDelete, GroupUpsert, GroupDelete, PartitionCreate, PartitionDelete,
@@ -381,7 +390,8 @@ using EffectVariant =
                  StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
                  RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
-                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd, GroupRateSet>;
+                 TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd, GroupRateSet,
+                 RemnantSet>;
 }  // namespace detail
 
 using Effect = OutOfLine<detail::EffectVariant>;

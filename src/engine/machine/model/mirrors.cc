@@ -35,6 +35,22 @@ std::set<std::string> sinks_mirroring(const store::View& view, std::string_view 
   return sinks;
 }
 
+bool asks_for_hold(const store::View& view, std::string_view tenant, std::string_view sink) {
+  return sink_row(view, tenant, hold_key(sink)).has_value();
+}
+
+AwaitedSink awaited_sink(const store::View& view, std::string_view tenant, std::string_view queue,
+                         std::string_view sink_hold, std::int64_t now_us) {
+  AwaitedSink out;
+  for (const std::string& sink : sinks_mirroring(view, tenant, queue)) {
+    if (sink != sink_hold && !asks_for_hold(view, tenant, sink)) continue;
+    auto from_us = mirrored_before_us(view, tenant, queue, sink, now_us);
+    if (!from_us) from_us = mirrored_from_us(view, tenant, queue, sink);
+    if (from_us.value_or(INT64_MIN) < out.needs_from_us) out = {sink, from_us.value_or(INT64_MIN)};
+  }
+  return out;
+}
+
 std::optional<store::KvRow> commit_pointer(const store::View& view, std::string_view tenant,
                                            std::string_view queue, std::string_view sink) {
   return sink_row(view, tenant, sink_document_key(sink, queue, "committed"));

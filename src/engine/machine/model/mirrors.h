@@ -13,6 +13,19 @@ namespace queen::machine {
 std::set<std::string> sinks_mirroring(const store::View& view, std::string_view tenant,
                                       std::string_view queue);
 
+// Returns whether the sink has asked that no message leave the log before it is in the lake, as the sink of
+// `--lake` does.
+bool asks_for_hold(const store::View& view, std::string_view tenant, std::string_view sink);
+
+// The sink that is furthest behind, among those for which the log keeps a queue's messages.
+struct AwaitedSink {
+  std::string name = {};                   // empty if the log keeps them for none
+  std::int64_t needs_from_us = INT64_MAX;  // it needs no older message
+};
+// `sink_hold` is the queue's option retentionSinkHold. The queue need not exist.
+AwaitedSink awaited_sink(const store::View& view, std::string_view tenant, std::string_view queue,
+                         std::string_view sink_hold, std::int64_t now_us);
+
 // Returns the KV row `key` from the namespace in which S3 sinks keep their state. The row may have expired.
 std::optional<store::KvRow> sink_row(const store::View& view, std::string_view tenant, std::string_view key);
 

@@ -29,8 +29,7 @@ std::int64_t ago(std::int64_t now_us, std::int64_t seconds) {
 // Returns the timestamp before which retention removes messages even if the sink has not committed them
 // (retentionSinkHoldMaxSeconds).
 std::int64_t hold_cap(const store::QueueRow& queue, std::int64_t now_us) {
-  const std::int64_t seconds = queue.retention_sink_hold_max_seconds;
-  return ago(now_us, seconds == 0 ? kHoldSecondsDefault : std::max(seconds, kHoldSecondsMin));
+  return now_us - hold_max_us(queue);
 }
 
 // Returns the timestamp from which retention must keep messages for the sink named in the option
@@ -49,6 +48,11 @@ bool cursor_idle(const store::CursorRow& cursor, std::int64_t before_us) {
 }
 
 }  // namespace
+
+std::int64_t hold_max_us(const store::QueueRow& queue) {
+  const std::int64_t seconds = queue.retention_sink_hold_max_seconds;
+  return kSecondUs * (seconds == 0 ? kHoldSecondsDefault : std::max(seconds, kHoldSecondsMin));
+}
 
 std::int64_t Cutoffs::furthest() const {
   return std::max({all, completed, wait});
@@ -164,6 +168,7 @@ bool partition_dead(const View& view, Pid pid, const store::Partition& partition
   if (std::min({partition.log_start, partition.txns_start, partition.rows_start}) <= partition.last_offset)
     return false;
   if (store::kDlqByPos.count(view, store::kDlqByPos.prefix(pid), 1) > 0) return false;
+  if (store::kRemnantPids.contains(view, pid.value)) return false;
   if (const auto& queue = view.queue(partition.queue)->row;
       queue && (queue->pauses.stops(pid) || queue->read_beyond_retention))
     return false;

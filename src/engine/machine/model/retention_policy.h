@@ -47,6 +47,9 @@ Cutoffs cutoffs_of(const store::QueueRow& queue, std::int64_t now_us, std::optio
 Cutoffs cutoffs_without_hold(const store::QueueRow& queue, std::int64_t now_us,
                              std::int64_t txn_window_min_us);
 
+// Returns for how long, in µs, the log keeps a message of the queue for a sink (retentionSinkHoldMaxSeconds).
+std::int64_t hold_max_us(const store::QueueRow& queue);
+
 // The options `retentionMessages` and `retentionBytes`; 0 = no limit. The oldest messages of a partition are
 // removed for as long as the remaining ones still reach one of the limits. The count is exact. The size is
 // that of whole appends, uncompressed, so the newest append always stays.

@@ -48,6 +48,12 @@ inline std::string mirror_prefix(std::string_view queue) {
   return "mirror:" + hex_lower(xxh3_128(queue).view()) + ":";
 }
 
+// Returns the key of the KV row with which a sink asks that no message leave the log before it is in the
+// lake.
+inline std::string hold_key(std::string_view sink) {
+  return "hold:" + std::string(sink);
+}
+
 // Returns the prefix of the KV keys, one per partition of the queue, that record which messages the broker
 // itself has pushed, for example by firing timers. After a restore from a backup, those may contain data that
 // was erased (DerivedMessages in erasures.h).

@@ -13,7 +13,7 @@ namespace queen::machine {
 // (tombstones). Quotas are removed one at a time too, but at the end. TenantPurge clears the tenant's other
 // tables in bulk.
 inline constexpr store::TableList<store::kTimers, store::kKv, store::kEphConfig, store::kTransactors,
-                                  store::kSequences, store::kErasures, store::kQueues>
+                                  store::kSequences, store::kErasures, store::kQueues, store::kRemnants>
     kPurgedFirst{};
 
 // Returns whether any table has a row of the tenant. It ignores the rows of deleted partitions that await

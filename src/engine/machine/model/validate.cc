@@ -124,6 +124,9 @@ struct WellFormedCheck {
     return non_empty(effect.key.tenant, effect.key.queue) &&
            (!effect.row || effect.row->stage() == effect.key.stage);
   }
+  bool operator()(const RemnantSet& effect) const {
+    return !effect.key.tenant.empty() && effect.key.pid.value != 0 && (!effect.row || effect.row->valid());
+  }
   bool operator()(const RedriveSet& effect) const { return non_empty(effect.key.tenant, effect.key.queue); }
   bool operator()(const RedrivenInsert& effect) const {
     return effect.pid.value != 0 && !effect.group.empty() && effect.offset >= 0;

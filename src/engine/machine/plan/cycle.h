@@ -137,9 +137,11 @@ enum class OnDuplicate : bool { roll_back, drop };
 std::optional<Rollback> push_all(Cycle& cycle, const Command& command, const PushCommand& push,
                                  OnDuplicate on_duplicate, PushOutcome& out);
 
+// What a deletion does with the messages that a sink still waits for.
+enum class Unmirrored : bool { keep, lose };
 // Tells the sinks and the deduplication index that these partitions of one queue are about to be deleted.
 // Call it before emitting the effect that deletes them.
-void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids);
+void prepare_removal(Cycle& cycle, const std::vector<Pid>& pids, Unmirrored unmirrored = Unmirrored::keep);
 // Ends the pause, if there is one, of a group or partition that is about to be deleted.
 void end_pause(Cycle& cycle, const Command& command, PauseCommand pause);
 

@@ -67,6 +67,7 @@ class StateCheck {
     each(store::kBases, &StateCheck::base);
     each(store::kBaseOwners, &StateCheck::base_owner);
     each(store::kTimeIndex, &StateCheck::time_range);
+    remnants();
     producers();
     append_rows();
 
@@ -248,6 +249,35 @@ class StateCheck {
   void base_owner(const store::BaseOwnerKey& name, store::EmptyRow) {
     if (const auto found = store::kBases.try_get(view_, name.pid))
       expect(*found && (*found)->names(Pid{name.chain}), "the partition's base does not have this pid");
+  }
+
+  void remnants() {
+    std::map<Bytes, store::RemnantTotals> totals;
+    each(store::kRemnants, [&](const store::RemnantKey& key, const store::RemnantRow& row) {
+      const auto partition = view_.partition(key.pid);
+      expect(row.deleted() ? !partition : partition && row.ranges.back().end <= partition->log_start,
+             "it does not match its partition");
+      expect(refers_here(store::kRemnantPids, key.pid.value) &&
+                 store::kRemnantNames.contains(view_, store::name_key_of(key, row)) &&
+                 store::kRemnantTotals.contains(view_, {key.tenant, key.queue}),
+             "an index has no row for it");
+      totals[store::kRemnantTotals.key(key.tenant, key.queue)].add(row, 1);
+    });
+
+    each(store::kRemnantPids, [&](const store::RemnantPidKey&, const Bytes& key) {
+      expect(store::kRemnants.contains(view_, store::Encoded{key}), "its remnant does not exist");
+    });
+    each(store::kRemnantNames, [&](const store::RemnantNameKey& key, store::EmptyRow) {
+      expect(store::kRemnants.contains(view_, {key.tenant, key.queue, key.pid}),
+             "its remnant does not exist");
+    });
+    each(store::kRemnantTotals, [&](const store::QueueKey&, const store::RemnantTotals& stored) {
+      const store::RemnantTotals& sum = totals[Bytes(key_)];
+      expect(
+          stored.partitions == sum.partitions && stored.messages == sum.messages && stored.bytes == sum.bytes,
+          fmt::format("the remnants of {} partitions have {} messages and {} bytes", sum.partitions,
+                      sum.messages, sum.bytes));
+    });
   }
 
   template <class Key, class Row>

@@ -8,8 +8,8 @@
 //    log while that costs less than looking the appends up in the file's index. Either kind uses the index to
 //    pass what a scan cannot read.
 // 2. It asks the store which of those records count (rule 1 of reader.h): those of an existing partition of
-//    this queue, from its log_start on. That leaves out other queues, a former queue of the same name,
-//    deleted partitions, the blocks of bases, and messages that retention, an erasure or the log cleaner has
+//    this queue, from its log_start on, and those of remnants (sink_scan.h). That leaves out other queues,
+//    the blocks of bases, and other messages that a deletion, retention, an erasure or the log cleaner has
 //    removed. The store is asked after the file has been read, so the answer cannot be older than the read.
 // 3. It decodes and decrypts them, as a fetch does.
 //
@@ -20,6 +20,7 @@
 
 #include "machine/apply/apply.h"
 #include "query/read/reader.h"
+#include "query/read/sink_scan.h"
 #include "query/store_scan.h"
 
 namespace queen::query {
@@ -68,12 +69,7 @@ class Reader::AppendsScan {
   };
 
   void prepare() {
-    {
-      const auto view = reader_.store_.read();
-      const store::Queue* queue = view->find_queue(tenant_, request_.queue);
-      queue_ = queue != nullptr ? queue->id : store::QueueId{};
-      applied_ = machine::applied_index(view);
-    }
+    applied_ = machine::applied_index(reader_.store_.read());
 
     std::vector<Lane>& lanes = request_.cursor.lanes;
     if (lanes.empty())
@@ -106,16 +102,11 @@ class Reader::AppendsScan {
   std::vector<qlog::WantedPartition> written_since(std::int64_t since_us, Pid from) const {
     constexpr std::size_t kFew = 32;  // the lookup may skip most of them
     std::vector<qlog::WantedPartition> found;
-    const auto take = [&](Pid pid, const store::Partition& row) {
-      if (row.last_write_at >= since_us) found.push_back({pid, static_cast<std::uint64_t>(row.log_start)});
-      return found.size() < kFew;
-    };
-
-    PartitionScan scan(reader_.store_, queue_);
-    scan.start_at(from);
-    scan.skip_older_than(since_us);
-    while (scan.step(take) && found.empty()) {
-    }
+    each_partition_for_sink(reader_.store_, queue_, from, since_us,
+                            [&](Pid pid, std::string_view, const store::Partition& row) {
+                              found.push_back({pid, static_cast<std::uint64_t>(row.log_start)});
+                              return found.size() < kFew;
+                            });
     return found;
   }
 
@@ -125,9 +116,12 @@ class Reader::AppendsScan {
     while (!records.empty()) {
       const std::size_t count = std::min(records.size(), reader_.store_.bounds().scan_partitions.get());
       const auto view = reader_.store_.read();
+      const store::Queue* live = view->find_queue(tenant_, request_.queue);
+      const bool has_remnants = store::kRemnantTotals.contains(view, queue_);
       for (const qlog::Record& record : records.first(count)) {
-        const auto row = view->partition(Pid{record.pid});
-        if (!row || row->queue != queue_) continue;
+        const Pid pid{record.pid};
+        const auto row = has_remnants ? partition_for_sink(view, queue_, live, pid) : view->partition(pid);
+        if (!row || (!has_remnants && (live == nullptr || row->queue != live->id))) continue;
 
         const auto log_start = static_cast<std::uint64_t>(row->log_start);
         const std::uint64_t removed = log_start - std::min(log_start, record.base_offset);
@@ -201,7 +195,7 @@ class Reader::AppendsScan {
   const std::string& tenant_;
   AppendsRequest request_;
   VisitAppend visit_;
-  store::QueueId queue_;  // 0 if the queue does not exist, so that no record counts
+  const store::QueueKey queue_{tenant_, request_.queue};
   EntryIndex applied_;
   std::uint64_t step_bytes_ = 0, decoded_bytes_ = 0;
   // These hold one append at a time, so that decoding a plain append allocates nothing.

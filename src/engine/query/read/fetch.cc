@@ -1,6 +1,8 @@
 // The reads of Reader that name their partitions: fetches, and offsets by time.
 #include "base/hash.h"
 #include "query/read/reader.h"
+#include "query/read/sink_scan.h"
+#include "store/schema/tables.h"
 
 namespace queen::query {
 namespace {
@@ -75,6 +77,19 @@ void Reader::describe(const std::optional<Offsets>& at, const FetchEntry& entry,
   if (entry.offset < lowest || entry.offset > result.high_watermark) result.error = "OFFSET_OUT_OF_RANGE";
 }
 
+std::optional<Reader::Offsets> Reader::offsets_for_sink(const store::View& view, const store::QueueKey& queue,
+                                                        Pid pid) {
+  const auto row = partition_for_sink(view, queue, view.find_queue(queue.tenant, queue.queue), pid);
+  if (!row) return std::nullopt;
+  return Offsets{.pid = pid,
+                 .id = row->uuid,
+                 .queue_id = store::queue_hash(queue.tenant, queue.queue),
+                 .first_readable = static_cast<std::uint64_t>(row->log_start),
+                 .log_start = static_cast<std::uint64_t>(row->log_start),
+                 .end = static_cast<std::uint64_t>(row->last_offset + 1),
+                 .for_sink = std::make_shared<store::QueueKey>(queue)};
+}
+
 RequestResult<void> Reader::fetch_one(const std::string& tenant, const FetchEntry& entry,
                                       std::uint64_t bytes_max, const FetchLimits& limits,
                                       std::optional<Offsets> at, FetchEntryResponse& result) const {
@@ -107,6 +122,13 @@ RequestResult<FetchResults> Reader::fetch(const std::string& tenant, std::span<c
     // Read all end offsets under one lock, so that a transaction is visible in all partitions or none.
     const auto view = store_.read();
     for (std::size_t i = 0; i < entries.size(); ++i) {
+      if (const Pid pid = entries[i].remnant;
+          pid.value != 0 && store::kRemnantPids.contains(view, pid.value)) {
+        offsets[i] = offsets_for_sink(view, {tenant, entries[i].queue}, pid);
+        describe(offsets[i], entries[i], out[i]);
+        continue;
+      }
+
       const store::Queue* queue = view->find_queue(tenant, entries[i].queue);
       if (queue == nullptr || !queue->row) {
         out[i].error = kUnknownQueue;

@@ -98,7 +98,8 @@ Result<std::optional<qlog::ReadBatch>> Reader::read_log(std::optional<Offsets>& 
   const bool consecutive =
       batch && !batch->messages.empty() && batch->messages.back().offset - from + 1 == batch->messages.size();
   if (!consecutive) {
-    const auto now = offsets_of(at->pid);
+    const auto now =
+        at->for_sink ? offsets_for_sink(store_.read(), *at->for_sink, at->pid) : offsets_of(at->pid);
     if (!now) {
       at.reset();
       return std::optional<qlog::ReadBatch>();

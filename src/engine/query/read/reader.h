@@ -207,11 +207,15 @@ class Reader {
     std::uint64_t first_readable = 0, log_start = 0, end = 0;
     // Describes the partition's compacted records, if it has any. Only with_base() sets it.
     std::shared_ptr<const store::BaseRow> base = {};
+    // The queue, if these are the offsets that a sink sees (sink_scan.h).
+    std::shared_ptr<const store::QueueKey> for_sink = {};
   };
   struct AppendStart {
     std::int64_t base = 0, created_at = 0;
   };
 
+  static std::optional<Offsets> offsets_for_sink(const store::View& view, const store::QueueKey& queue,
+                                                 Pid pid);
   static RequestError log_error(const Error& error) { return {ErrorCode::internal, error.what}; }
 
   // Awaits a read of the lake, and then moves from the lake reader's thread to the thread that `resume`

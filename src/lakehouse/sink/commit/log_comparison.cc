@@ -171,7 +171,7 @@ class LogComparer {
     for (std::uint64_t next = row.located.value_or(row.log_start);
          std::cmp_less_equal(next, row.last_offset);) {
       const FetchRequest request{
-          .partition = row.name, .offset = next, .bytes_max = bounds().fetch_entry_bytes};
+          .partition = row.name, .offset = next, .bytes_max = bounds().fetch_entry_bytes, .pid = row.pid};
       const auto entry = co_await fetch(request);
       if (!entry) co_return entry.error();
       const bool deleted = entry->error == kErrorUnknown || entry->high_watermark == 0 || entry->id != row.id;

@@ -229,6 +229,7 @@ UnitSettings read_lake_defaults(Reader& in) {
   unit.maintenance = true;
   unit.columns = ColumnMode::new_tables;
   unit.start = StartFrom::earliest;
+  unit.holds = true;
 
   if (is_lake_url(setting)) {
     parse_lake_url(in, setting, unit);
@@ -496,16 +497,19 @@ UnitSettings read_unit_settings(Reader& in, const QueueList& queues, UnitSetting
        {read_destination, unless_directory<read_sse>, read_format, read_align, read_table, read_columns})
     read(in, unit);
 
-  in.choice(unit.start, "QUEEN_S3_START",
-            {"a start",
-             {{"latest", latest},
-              {"now", latest},
-              {"end", latest},
-              {"earliest", earliest},
-              {"beginning", earliest},
-              {"new", new_queues}}},
-            "Where to start a queue with no committed window; new means earliest for queues created after "
-            "the first start of the sink and latest for the others.");
+  // A sink finds a new queue some seconds after its first messages, which `latest` would skip.
+  if (unit.all_queues && unit.start == latest) unit.start = new_queues;
+  in.choice(
+      unit.start, "QUEEN_S3_START",
+      {"a start",
+       {{"latest", latest},
+        {"now", latest},
+        {"end", latest},
+        {"earliest", earliest},
+        {"beginning", earliest},
+        {"new", new_queues}}},
+      "Where to start a queue with no committed window; new means earliest for queues created after "
+      "the first start of the sink and latest for the others. With QUEEN_S3_QUEUES=*, the default is new.");
   in.integer(unit.target_bytes, "QUEEN_S3_TARGET_MB", {1, 5120, kMiBAsBytes},
              "The uncompressed size at which a window closes, in MiB.");
   in.integer(unit.max_window_us, "QUEEN_S3_MAX_WINDOW_MS", {100, 86'400'000, kMsAsUs},

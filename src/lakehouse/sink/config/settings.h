@@ -70,6 +70,7 @@ struct UnitSettings : s3::BucketSettings {
   int snapshot_days = 1;
   GlueSettings glue;  // may be set only if the sink keeps Iceberg tables
   StartFrom start = StartFrom::latest;
+  bool holds = false;  // whether the log keeps every message until this sink has committed it
   std::uint64_t target_bytes = 128ULL << 20;
   std::int64_t max_window_us = 300'000'000;
   std::string sink = "default";

@@ -70,6 +70,7 @@ struct FetchRequest {
   // How much to read from the partition, 1 B to 8 MiB. The last batch of appended records is returned whole,
   // even beyond that.
   std::uint64_t bytes_max = 1ULL << 20;
+  Pid pid = {};  // finds the messages that the log keeps for the sink after the partition has lost its name
 };
 struct FetchedRecord {
   std::uint64_t offset = 0;
@@ -93,7 +94,7 @@ struct ChangedRequest {
   std::optional<std::int64_t> since_us;  // list the partitions written since this time; nullopt lists all
   std::string after;                     // cursor from the previous page; empty for the first
   std::uint32_t limit = 1000;            // the most partitions in a page, 1 to 1000
-  // Whether to return the queue's creation time, which costs a scan of the tenant's queues.
+  // Whether to return the queue's creation time.
   bool with_queue_created_at = false;
   // Name of the sink whose tombstones (KV rows that describe deleted partitions) are returned too; empty for
   // none.
@@ -161,7 +162,8 @@ class BrokerPort {
   // Applies an atomic, linearizable batch and returns one result per operation. A failed `required`
   // precondition sets failed_index and is not an error.
   virtual void kv(std::vector<machine::KvOp> ops, CallDone<machine::KvOutcome> done) = 0;
-  // Returns the names of the tenant's queues, omitting the empty name.
+  // Returns the names of the tenant's queues, also of deleted ones whose messages wait for a sink. It omits
+  // the empty name, and may repeat one.
   virtual void list_queues(CallDone<std::vector<std::string>> done) = 0;
   // Returns the interface for erasures of partitions, which lives as long as this object. Null for a broker
   // that erases nothing.

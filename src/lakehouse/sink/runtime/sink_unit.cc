@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <exception>
 
+#include "machine/model/sink_keys.h"
 #include "sink/commit/tombstones.h"
 #include "sink/erasure/erasure_log.h"
 #include "sink/format/erasure_record.h"
@@ -122,9 +123,11 @@ Task<void> SinkUnit::register_sink(const Registration& registration) {
   std::vector<std::string> keys;
   std::vector<machine::KvOp> batch;
   if (unit.start == StartFrom::new_queues) keys.push_back(first_start_key(unit.sink));
-  // If the sink writes to a local directory, add the KV key that keeps the broker's retention from removing
-  // messages that the sink has not copied yet.
-  if (unit.is_directory()) keys.push_back("hold:" + unit.sink);
+  // A sink that does not ask the log to wait for it withdraws the request of an earlier start.
+  if (unit.holds)
+    keys.push_back(machine::hold_key(unit.sink));
+  else
+    batch.push_back(kv_delete(machine::hold_key(unit.sink), std::nullopt));
   if (unit.all_queues) keys.push_back(mirror_all_key(unit.sink));
   for (const std::string& queue : unit.queues) keys.push_back(mirror_key(unit.sink, queue));
 

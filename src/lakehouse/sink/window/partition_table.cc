@@ -216,7 +216,8 @@ bool PartitionTable::pass_frontier(std::int64_t frontier) {
 
 PartitionTable::Gap PartitionTable::skip_to(Partition& partition, std::uint64_t end) {
   INVARIANT(end > partition.position, "{} skips from {} to {}", partition.name, partition.position, end);
-  return {.id = partition.id,
+  return {.pid = partition.pid,
+          .id = partition.id,
           .range = {.partition = partition.name,
                     .from = std::exchange(partition.position, end),
                     .to = end - 1,
@@ -229,8 +230,10 @@ PartitionTable::Gap PartitionTable::skip_to(Partition& partition, std::uint64_t 
 std::vector<FetchRequest> PartitionTable::gap_requests(std::size_t count, std::uint64_t bytes_max) const {
   std::vector<FetchRequest> requests;
   for (std::size_t i = 0; i < std::min(count, gaps_.size()); ++i)
-    requests.push_back(
-        {.partition = gaps_[i].range.partition, .offset = gaps_[i].range.from, .bytes_max = bytes_max});
+    requests.push_back({.partition = gaps_[i].range.partition,
+                        .offset = gaps_[i].range.from,
+                        .bytes_max = bytes_max,
+                        .pid = gaps_[i].pid});
   return requests;
 }
 

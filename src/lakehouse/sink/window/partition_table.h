@@ -153,6 +153,7 @@ class PartitionTable {
   };
   // Offsets that discovery has promised, and that the reads have passed without returning them.
   struct Gap {
+    Pid pid;
     Uuid id;
     LostRange range;
     bool may_be_early = false, from_checkpoint = false;  // as in its Partition

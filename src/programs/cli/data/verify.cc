@@ -41,7 +41,7 @@ struct CoverageInput {
 
 // Cross-checks the logs and the store: each retained message must be in exactly one record, each append row
 // must match its record, each partition must be charged the size of its records, the message of each dead
-// letter must exist, and each base must have all of its blocks.
+// letter and remnant must exist, and each base must have all of its blocks.
 class Coverage final : public qlog::RecordReader {
  public:
   Coverage(CoverageInput input, Findings& findings) : input_(std::move(input)), findings_(findings) {
@@ -59,6 +59,10 @@ class Coverage final : public qlog::RecordReader {
     store::kBases.each(input_.store, {}, [this](const store::PidKey& key, const store::BaseRow& row) {
       if (row.blocks.records > 0) bases_.emplace(row.blocks.pid, Base{key.pid, row.blocks});
     });
+    store::kRemnants.each(input_.store, {},
+                          [this](const store::RemnantKey& key, const store::RemnantRow& row) {
+                            remnants_.emplace(key.pid, Unseen{row.first(), row.ranges.back().end});
+                          });
   }
 
   void message(const qlog::RecordLocation& place, const qlog::Record& record) override {
@@ -71,6 +75,8 @@ class Coverage final : public qlog::RecordReader {
     const auto base = static_cast<std::int64_t>(record.base_offset);
     const std::int64_t end = base + record.count;  // exclusive
     pinned_.erase(pinned_.lower_bound({pid, base}), pinned_.lower_bound({pid, end}));
+    if (const auto found = remnants_.find(pid); found != remnants_.end() && base <= found->second.first)
+      found->second.first = std::max(found->second.first, end);
     if (!partition.known || end <= partition.log_start) return;
     partition.log = place.log;
     if (end - 1 > partition.last_offset)
@@ -113,6 +119,11 @@ class Coverage final : public qlog::RecordReader {
             fmt::format("the base of partition {} has {} records in {} bytes, but its blocks have {} in {}",
                         base.pid.value, base.expected.records, base.expected.bytes,
                         base.found.chain().records, base.found.chain().bytes));
+    for (const auto& [pid, unseen] : remnants_)
+      if (unseen.first < unseen.end)
+        add_finding(Severity::damage, FindingKind::message_coverage, pid, input_.directory,
+                    fmt::format("offset {} of partition {} is missing from the logs, and a sink waits for it",
+                                unseen.first, pid.value));
     // Report the missing messages of dead letters that lie below the partition's start. Those from the start
     // on have already been reported as gaps.
     for (const auto& [pid, offset] : pinned_) {
@@ -134,6 +145,11 @@ class Coverage final : public qlog::RecordReader {
     std::int64_t next = 0;                   // next expected offset
     std::optional<std::uint64_t> bytes = 0;  // of its retained records; unknown after a gap
     bool known = false;
+  };
+
+  // The offsets of a remnant that no record has had so far.
+  struct Unseen {
+    std::int64_t first = 0, end = 0;
   };
 
   struct Base {
@@ -222,7 +238,8 @@ class Coverage final : public qlog::RecordReader {
   const CoverageInput input_;
   Findings& findings_;
   std::unordered_map<Pid, Partition> partitions_;
-  std::map<Pid, Base> bases_;                      // by the pid of their blocks
+  std::map<Pid, Base> bases_;  // by the pid of their blocks
+  std::map<Pid, Unseen> remnants_;
   std::set<std::pair<Pid, std::int64_t>> pinned_;  // the offsets of dead letters, until their record is seen
 };
 

@@ -47,12 +47,16 @@ enum class Keyspace : std::uint8_t {
   base_owners = 41,
   time_index = 42,
   group_rates = 43,
+  remnants = 44,
+  remnant_pids = 45,
+  remnant_names = 46,
+  remnant_totals = 47,
 };
 BOOST_DESCRIBE_ENUM(Keyspace, meta, queues, groups, partitions, cursors, txns, dlq, dlq_by_pos, kv, kv_expiry,
                     timers, timers_due, counters, streams_queries, streams_state, flags, quotas, eph_config,
                     traces, trace_names, trace_expiry, garbage, redrives, redriven, topics, sequences,
                     transactors, staged, producer_expiry, erasures, bases, base_owners, time_index,
-                    group_rates)
+                    group_rates, remnants, remnant_pids, remnant_names, remnant_totals)
 
 template <template <class...> class List, class... Enumerator>
 constexpr auto keyspace_values(List<Enumerator...>) {

@@ -3,6 +3,7 @@
 #include "base/varint.h"
 #include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
+#include "store/schema/remnant_rows.h"
 #include "store/schema/topic_rows.h"
 #include "wire/binary.h"
 
@@ -387,6 +388,8 @@ template struct RowCodec<TransactorRow>;
 template struct RowCodec<StagedRow>;
 template struct RowCodec<ErasureRow>;
 template struct RowCodec<BaseRow>;
+template struct RowCodec<RemnantRow>;
+template struct RowCodec<RemnantTotals>;
 template struct RowCodec<std::int64_t>;
 template struct RowCodec<Bytes>;
 template struct RowCodec<std::vector<Uuid>>;

@@ -13,6 +13,7 @@
 #include "store/schema/base_rows.h"
 #include "store/schema/erasure_rows.h"
 #include "store/schema/keys.h"
+#include "store/schema/remnant_rows.h"
 #include "store/schema/table.h"
 #include "store/schema/topic_rows.h"
 
@@ -149,13 +150,30 @@ inline constexpr Table<TimeRangeKey, TimeRange> kTimeIndex{Keyspace::time_index,
 inline constexpr Table<GroupKey, std::int64_t> kGroupRates{Keyspace::group_rates, Owner::queue,
                                                            OnErase::unaffected};
 
+// One row per partition with messages that have left their queue and wait for a sink, by tenant, queue and
+// partition id: their offsets. It outlives the partition and the queue.
+inline constexpr Table<RemnantKey, RemnantRow> kRemnants{Keyspace::remnants, Owner::tenant, OnErase::removed};
+
+// An index of kRemnants. One row per remnant, by partition id: its key in kRemnants.
+inline constexpr Table<RemnantPidKey, Bytes> kRemnantPids{Keyspace::remnant_pids, Owner::row,
+                                                          OnErase::follows};
+
+// An index of kRemnants. One empty row per remnant, by tenant, queue, hash of the partition's name and id.
+inline constexpr Table<RemnantNameKey, EmptyRow> kRemnantNames{Keyspace::remnant_names, Owner::row,
+                                                               OnErase::follows};
+
+// One row per queue name that has remnants, by tenant and name: their number and size.
+inline constexpr Table<QueueKey, RemnantTotals> kRemnantTotals{Keyspace::remnant_totals, Owner::row,
+                                                               OnErase::follows};
+
 // All tables, in the order of their numbers, which is also the order in which the deletion of a tenant, queue
 // or partition removes their rows.
 inline constexpr TableList<kQueues, kGroups, kPartitions, kCursors, kAppends, kDlq, kDlqByPos, kKv, kKvExpiry,
                            kTimers, kTimersDue, kCounters, kStreamsQueries, kStreamsState, kFlags, kQuotas,
                            kEphConfig, kTraces, kTraceNames, kTraceExpiry, kGarbage, kRedrives, kRedriven,
                            kTopics, kSequences, kTransactors, kStaged, kProducerExpiry, kErasures, kBases,
-                           kBaseOwners, kTimeIndex, kGroupRates>
+                           kBaseOwners, kTimeIndex, kGroupRates, kRemnants, kRemnantPids, kRemnantNames,
+                           kRemnantTotals>
     kTables{};
 
 // Visits the partition's entries in the time index (ranges of offsets with their latest timestamp) that begin
