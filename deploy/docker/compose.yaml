@@ -10,7 +10,6 @@ x-environment: &environment
   QUEEN_KAFKA_EMBEDDED: "true"  # for clients on the host, whose addresses the nodes advertise
   QUEEN_S3_EMBEDDED: "true"
   QUEEN_S3_QUEUES: "*"
-  QUEEN_S3_START: new
   QUEEN_S3_ENDPOINT: http://minio:9000
   QUEEN_S3_PATH_STYLE: "true"
   QUEEN_S3_REGION: us-east-1
