@@ -60,7 +60,10 @@ void check_routes(std::string_view body) {
     });
     return all;
   }();
-  const bool may_be_valid = queen::is_json(body) || is_binary_push(body) || is_binary_transaction(body);
+  std::string unmarked(body);
+  queen::request::remove_byte_order_mark(unmarked);
+  const bool may_be_valid =
+      queen::is_json(unmarked) || is_binary_push(unmarked) || is_binary_transaction(unmarked);
   ApiHarness harness;
   harness.serve(routes);
   for (const Route& route : routes) {

@@ -52,6 +52,14 @@ std::optional<http::Response> resolve_tenant(Request& request) {
   return std::nullopt;
 }
 
+// Names the format of a body that is not JSON at all, before a handler words that error in its own way.
+std::optional<RequestError> check_format(const Request& request) {
+  const std::string& body = request.http.body;
+  const bool is_expected =
+      body.starts_with('{') || body.starts_with('[') || is_binary_push(body) || is_binary_transaction(body);
+  return request.route.input.body == nullptr || is_expected ? std::nullopt : request::check_is_text(body);
+}
+
 struct Destination {
   std::optional<http::Response> rejection{};
   std::size_t group = 0;
@@ -185,6 +193,7 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
     // here. One that only has to wait for other requests does so in run_handler().
     if (const auto room = request.reserve(); !room && room.error().code == ErrorCode::body_too_large)
       return error_response(room.error());
+    if (auto error = check_format(request)) return error_response(*error);
     if (auto error = known.check_limits(request)) return error_response(*error);
     IgnoredInput ignored = known.unknown_in(request);
     if (ignored.error()) return error_response(*ignored.error());

@@ -193,6 +193,8 @@ IgnoredInput KnownInput::unknown_in(const Request& request) const {
     if (is_condition && request.route.may_have_effect() && !request.route.is_pop())
       out.reject({"header", name == "if-match" ? "If-Match" : "If-None-Match",
                   "conditional requests; to write a key only if it is unchanged, send expect"});
+    else if (is_similar_name(name, "x-queen-tenant"))
+      out.reject_unknown("header", name, "x-queen-tenant");
     else if (name != "authorization" || !request.http.principal)
       out.add("header", name);
   }

@@ -109,7 +109,10 @@ BOOST_DESCRIBE_STRUCT(IcebergNamespaces, (), (namespaces, next_page_token))
 
 // The list fits on any page.
 Reply<IcebergNamespaces> list_namespaces(Request& request) {
-  const std::string parent = request.http.query_value("parent").value_or("");
+  NamespacesQuery query;
+  // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
+  if (const auto read = api::read_query(request, query); !read) return read.error();
+  const std::string& parent = query.parent;
   const auto lake = find_namespace(request, parent.empty() ? kNamespace : parent);
   if (!lake && (!parent.empty() || lake.error().code != kNoSuchNamespace)) return lake.error();
   IcebergNamespaces out;

@@ -10,11 +10,14 @@
 namespace queen::catalog {
 namespace {
 
+constexpr std::int64_t kTableRetentionSecondsMax = 100LL * 365 * 86'400;
+
 struct TableRetention {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{
       field("retention_seconds", "How long the table keeps a record; 0 keeps it for ever.")
-          .range(0, 100LL * 365 * 86'400)
+          .range(0, kTableRetentionSecondsMax)
+          .in_seconds()
           .required()};
   std::uint32_t retention_seconds = 0;
 };
@@ -81,6 +84,14 @@ Task<Reply<LakeTablePolicy>> set_table_retention(Request& request, api::Body<Tab
       request, [seconds = in.retention_seconds](auto& policy, auto) { policy.retention_seconds = seconds; });
 }
 
+struct TableRetentionQuery {
+  static constexpr std::array kFields{field("retention_seconds", "The retention to count for.")
+                                          .range(0, kTableRetentionSecondsMax)
+                                          .in_seconds()};
+  std::uint32_t retention_seconds = 0;
+};
+BOOST_DESCRIBE_STRUCT(TableRetentionQuery, (), (retention_seconds))
+
 struct TableRetentionPreview {
   std::uint32_t stored_seconds = 0;
   std::uint64_t rows = 0, removes_rows = 0, removes_bytes = 0;
@@ -130,7 +141,8 @@ RequestResult<std::pair<CommitPointer, std::uint32_t>> table_state(const Request
   return std::pair(pointer, policy.retention_seconds);
 }
 
-Task<Reply<TableRetentionPreview>> preview_table_retention(Request& request, api::Query<TableRetention> in) {
+Task<Reply<TableRetentionPreview>> preview_table_retention(Request& request,
+                                                           api::Query<TableRetentionQuery> in) {
   constexpr int kListObjectsMax = 1'000;
   const auto state = table_state(request);
   if (!state) co_return state.error();

@@ -94,9 +94,10 @@ def test_reserved_tenant_is_rejected(make_broker):
     assert status_and_code(response) == (403, "reserved_tenant")
 
 
-def test_tenant_header_is_ignored_when_off(broker):
-    response = broker.session.get(broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": "abc"})
-    assert response.status_code == 200
+@pytest.mark.parametrize("tenant, status", [("abc", 400), ("00000000-0000-0000-0000-000000000001", 200)])
+def test_tenant_header_may_name_only_the_default_tenant_when_off(broker, tenant, status):
+    response = broker.session.get(broker.url("/api/v1/resources/queues"), headers={"x-queen-tenant": tenant})
+    assert response.status_code == status
 
 
 @pytest.mark.parametrize("queue,partition,fits", [(400, 11, True), (400, 12, False), (411, 0, True), (412, 0, False)])

@@ -150,8 +150,7 @@ def test_a_window_releases_messages_although_pushes_continue(broker, clock):
 def test_the_window_limit_is_a_queue_option(broker):
     assert configure(broker, "q", windowBuffer=5, windowBufferMaxSeconds=9)["options"]["windowBufferMaxSeconds"] == 9
     assert configure(broker, "q", windowBufferMaxSeconds=None)["options"]["windowBufferMaxSeconds"] == 0
-    assert configure(broker, "q", windowBufferMaxSeconds=-3)["options"]["windowBufferMaxSeconds"] == 0
-    for wrong in ("5", 1.5, 2**31, True):
+    for wrong in (-3, "5", 1.5, 2**31, True):
         assert (
             broker.post("/api/v1/configure", {"queue": "q", "options": {"windowBufferMaxSeconds": wrong}}).status_code
             == 400

@@ -392,7 +392,6 @@ def test_configure_modes_and_nulls(broker):
     assert set_to(options={"retryLimit": None})["options"]["retryLimit"] == 3
     assert set_to(options={}, mode=None)["options"]["leaseTime"] == 10
     assert set_to(options={"ttl": 5}, mode="replace")["options"]["leaseTime"] == 300
-    assert set_to(options={"minPopWaitTime": 99999, "dedupWindowSeconds": -4})["options"]["minPopWaitTime"] == 60000
     assert set_to(namespace="top", options={"namespace": "inside"})["namespace"] == "inside"
 
 

@@ -209,7 +209,8 @@ def test_lists_are_pages_in_key_order(broker):
     assert "payload" not in page["rows"][0]
     assert page["truncated"] is True
     assert page["nextAfter"] == "a/2"
-    page = broker.get("/api/v1/timers/due", limit="lots", after=page["nextAfter"]).json()
+    assert broker.get("/api/v1/timers/due", limit="lots").status_code == 400
+    page = broker.get("/api/v1/timers/due", after=page["nextAfter"]).json()
     assert [row["timerKey"] for row in page["rows"]] == ["b"]
     assert page["truncated"] is False
     assert page["nextAfter"] is None

@@ -28,6 +28,14 @@ TEST(RateLimitText, RoundTripsAndRejectsWhatIsOutOfRange) {
     EXPECT_FALSE(parse_rate_limit(text)) << text;
 }
 
+TEST(QueueOptions, AStoredValueOutsideItsRangeStaysUntilItIsSet) {
+  store::QueueRow row;
+  row.lease_time = -30;
+  EXPECT_FALSE(set_options(row, ConfigureCommand{"q", false, {{"retryLimit", 5}}, {}, {}}).has_value());
+  EXPECT_EQ(row.lease_time, -30);
+  EXPECT_TRUE(set_options(row, ConfigureCommand{"q", false, {{"leaseTime", -30}}, {}, {}}).has_value());
+}
+
 TEST(LimitOptions, AGroupInheritsOverridesOrLiftsEachLimit) {
   Node node;
   EXPECT_EQ(configured(node, {{"maxConcurrency", 1}}, "g").code, ErrorCode::not_found);

@@ -15,12 +15,15 @@ struct RateLimitForm {
   static constexpr std::array kFields{
       wire::field("messages", "Per period. 0 is no limit.")
           .required()
-          .range(0, store::RateLimit::kMessagesMax),
+          .range(0, store::RateLimit::kMessagesMax)
+          .range_error("the {} of a rate limit must be within 0..1000000"),
       wire::field("seconds", "The period; at least 0.001. Required unless `messages` is 0.")
           .range(0, store::RateLimit::kPeriodMsMax / store::QueueRow::kPermille)
-          .in_seconds(),
+          .in_seconds()
+          .range_error("the {} of a rate limit must be within 0.001..604800"),
       wire::field("burst", "How many may be delivered at once. By default 1.")
-          .range(1, store::RateLimit::kBurstMax)};
+          .range(1, store::RateLimit::kBurstMax)
+          .range_error("the {} of a rate limit must be within 1..1000000")};
 
   static RateLimitForm of(const store::RateLimit& limit) {
     if (!limit.on()) return {};

@@ -12,12 +12,12 @@ struct RetentionChanges {
   std::optional<bool> retention_enabled;
   std::optional<std::int64_t> retention_seconds, completed_retention_seconds, max_wait_time_seconds,
       retention_messages, retention_bytes, dead_letter_retention_seconds, max_dead_letters;
-  static constexpr std::array kFields{field("retention_seconds").range(0, INT32_MAX),
-                                      field("completed_retention_seconds").range(0, INT32_MAX),
-                                      field("max_wait_time_seconds").range(0, INT32_MAX),
+  static constexpr std::array kFields{field("retention_seconds").range(0, INT32_MAX).in_seconds(),
+                                      field("completed_retention_seconds").range(0, INT32_MAX).in_seconds(),
+                                      field("max_wait_time_seconds").range(0, INT32_MAX).in_seconds(),
                                       field("retention_messages").range(0),
-                                      field("retention_bytes").range(0),
-                                      field("dead_letter_retention_seconds").range(0, INT32_MAX),
+                                      field("retention_bytes").range(0).in_bytes(),
+                                      field("dead_letter_retention_seconds").range(0, INT32_MAX).in_seconds(),
                                       field("max_dead_letters").range(0, INT32_MAX)};
 };
 BOOST_DESCRIBE_STRUCT(RetentionChanges, (),

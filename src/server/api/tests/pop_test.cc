@@ -62,7 +62,6 @@ TEST(PopParameters, AreClamped) {
   EXPECT_EQ(command({{"partitions", "9"}}, "p").partitions_max, 1U);
   EXPECT_EQ(parse({{"timeout", "0"}})->timeout_ms, 1);
   EXPECT_EQ(parse({{"timeout", "60001"}})->timeout_ms, 60'000);
-  EXPECT_EQ(command({{"leaseSeconds", "-1"}}).lease_seconds, 0);
   EXPECT_EQ(command({{"leaseSeconds", "7"}}).lease_seconds, 7);
   EXPECT_EQ(command({{"consumerGroup", ""}}).group, machine::kQueueMode);
 }
@@ -73,6 +72,7 @@ TEST(PopParameters, InvalidValuesReturnPlainText) {
                                           {"timeout", "1.5"},
                                           {"partitions", ""},
                                           {"leaseSeconds", "x"},
+                                          {"leaseSeconds", "-1"},
                                           {"conflation", "2"},
                                           {"autoAck", "y"}}) {
     const auto parsed = parse({{name, value}});
@@ -314,6 +314,14 @@ TEST(PopRoute, ReleasesClaimsThatArriveAfterTheDeadline) {
   harness.broker.pops[0](one_message());
   EXPECT_EQ(harness.broker.released_groups.size(), 1U);
   EXPECT_EQ(sent->responses.size(), 1U);
+}
+
+TEST(PopRoute, WaitsForAnAttemptThatOutlastsTheTimeoutOfALongPoll) {
+  ApiHarness harness;
+  const auto sent = harness.get("/api/v1/pop/queue/meters?wait=true&timeout=0");
+  harness.timers.run_for(2'000'000);
+  harness.broker.pops.at(0)(broker::PopResponse{});
+  EXPECT_EQ(sent->responses.at(0).status, 204);
 }
 
 TEST(PopRoute, ForwardsBrokerErrors) {

@@ -56,7 +56,7 @@ TEST(FetchParse, RejectsInvalidFields) {
 TEST(FetchParse, FillsDefaultsAndClamps) {
   const auto parsed = parse_fetch(
       R"({"entries":[{"queue":"q","offset":7},{"queue":"q","partition":42.0,"offset":0,"maxBytes":0},
-          {"queue":"q","partition":null,"offset":0,"maxBytes":99999999}],"maxWaitMs":99999,"minBytes":-5})");
+          {"queue":"q","partition":null,"offset":0,"maxBytes":99999999}],"maxWaitMs":99999,"minBytes":0})");
   ASSERT_TRUE(parsed);
   EXPECT_EQ(parsed->at(0)[0].partition, "Default");
   EXPECT_EQ(parsed->at(0)[0].offset, 7U);

@@ -184,7 +184,7 @@ TEST(MessagesRoute, HasItsDefaultsAndClamps) {
   EXPECT_EQ(query.limit, 200U);
   EXPECT_EQ(query.offset, 0U);
   EXPECT_EQ(browsed(harness, "limit=0").limit, 1U);
-  EXPECT_EQ(browsed(harness, "limit=5000&offset=-3").limit, 1000U);
+  EXPECT_EQ(browsed(harness, "limit=5000").limit, 1000U);
   const auto full = browsed(harness,
                             "queue=q&partition=p&namespace=n&task=t&status=dead_letter&from=2031-04-05T06:04:"
                             "00.123456Z&to=2031-04-05T06:04:00Z&offset=9");
@@ -199,7 +199,7 @@ TEST(MessagesRoute, HasItsDefaultsAndClamps) {
 TEST(MessagesRoute, ReportsInvalidQueriesAndReadErrors) {
   ApiHarness harness;
   for (const std::string query :
-       {"limit=x", "offset=1.5", "from=soon", "to=yesterday", "status=done", "from=5"})
+       {"limit=x", "offset=-3", "offset=1.5", "from=soon", "to=yesterday", "status=done", "from=5"})
     EXPECT_TRUE(response_of(harness.get("/api/v1/messages?" + query)).starts_with("400 invalid query: "))
         << query;
   EXPECT_EQ(response_of(harness.get("/api/v1/messages?offset=1000001")),

@@ -22,9 +22,10 @@ std::shared_ptr<RecordedReply> push_as(ApiHarness& harness, std::string header) 
   return harness.call(Method::post, "/api/v1/push", kPush, std::move(request));
 }
 
-TEST(Tenancy, IgnoresTheHeaderWhenOff) {
+TEST(Tenancy, TheHeaderMayNameOnlyTheDefaultTenantWhenOff) {
   ApiHarness harness;
-  push_as(harness, "nonsense");
+  EXPECT_TRUE(response_of(push_as(harness, std::string(kTenant))).starts_with("400"));
+  push_as(harness, std::string(kDefaultTenant));
   EXPECT_EQ(harness.broker.commands.at(0).tenant, kDefaultTenant);
 }
 

@@ -18,8 +18,12 @@ const std::string kBody = R"("queue":"q","timerKey":"k","delayMs":1000,"txn":"x"
 std::string op(const std::string& fields) {
   return "[{" + fields + "}]";
 }
+// `more` may replace delayMs and payload.
 std::string schedule(const std::string& more) {
-  return op(R"("op":"schedule",)" + kBody + more);
+  std::string fields = R"("op":"schedule","queue":"q","timerKey":"k","txn":"x")" + more;
+  if (more.find(R"("delayMs":)") == more.npos) fields += R"(,"delayMs":1000)";
+  if (more.find(R"("payload":)") == more.npos) fields += R"(,"payload":"MQ==")";
+  return op(fields);
 }
 TimerOp first(std::string_view body) {
   return command_for<TimersCommand>(Method::post, "/api/v1/timers", body).value().ops.at(0);
