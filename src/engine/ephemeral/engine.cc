@@ -67,7 +67,6 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
   const std::int64_t now = state.now();
   state.expire_overdue(queue, now);
   queue.used_at = now;
-  state.make_room(queue, bytes, max);
 
   const Declaration& options = queue.options;
   const bool fits = queue.bytes + bytes <= options.max_bytes &&
@@ -78,7 +77,8 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
   else if ((max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes) ||
            (max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes))
     rejection = CapacityError::tenant_full;
-  else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
+  else if (state.memory_bytes + bytes > state.settings.node_bytes_max ||
+           state.has_no_room_for(queue, partition))
     rejection = CapacityError::node_full;
   if (rejection) {
     state.reschedule(queue);

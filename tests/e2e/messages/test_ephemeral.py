@@ -396,6 +396,19 @@ def test_an_unused_implicit_queue_is_collected(make, queue):
     ]
 
 
+def test_a_reader_that_is_away_misses_nothing_when_memory_is_short(make, queue):
+    broker = make(QUEEN_EPHEMERAL_IMPLICIT_IDLE_S="1", QUEEN_EPHEMERAL_MAX_BYTES="100000")
+    configure_ephemeral(broker, queue)
+    push_ephemeral(broker, queue + "-ballast", "x" * 60_000)
+    pop_ephemeral(broker, queue, partition="a", group="away")
+    pop_ephemeral(broker, queue + "-later")
+    wait_until(lambda: listed(broker, queue + "-later") is None)  # so the partition has been idle for as long
+
+    push_ephemeral(broker, queue, 1, partition="a")
+    pop_ephemeral(broker, queue, partition="a", group="other", commitOnDelivery="true")
+    assert [message["payload"] for message in pop_ephemeral(broker, queue, partition="a", group="away")] == [1]
+
+
 def test_a_restart_keeps_the_declaration_and_nothing_else(make, queue):
     broker = make()
     configure_ephemeral(broker, queue, maxLength=7)

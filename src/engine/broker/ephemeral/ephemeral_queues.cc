@@ -121,7 +121,8 @@ std::optional<RequestError> error_of(const CallResult& result) {
                         "the tenant's ephemeral quota (maxQueues or maxBytes) or its memory "
                         "(QUEEN_TENANT_MEMORY_MB) is exhausted"};
   return RequestError{ErrorCode::ephemeral_unavailable,
-                      "this node's ephemeral queue capacity is exhausted; retry later"};
+                      "this node's ephemeral queue capacity (QUEEN_EPHEMERAL_MAX_BYTES) is exhausted; retry "
+                      "later, or delete a queue with idle partitions"};
 }
 
 EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executor& timers, Random& random,

@@ -210,10 +210,11 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   return ring;
 }
 
-void Engine::State::make_room(Queue& queue, std::int64_t bytes, const TenantQuota& max) {
-  const bool tenant_is_full = max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes;
-  if (!tenant_is_full && memory_bytes + bytes <= settings.node_bytes_max) return;
-  while (!queue.kept_rings.empty()) erase_empty_ring(queue, **queue.kept_rings.begin());
+// Kept rings last as long as their queue, so without this limit a queue that takes a new partition for each
+// message would in the end leave no memory for any other.
+bool Engine::State::has_no_room_for(const Queue& queue, std::string_view partition) const {
+  const std::int64_t kept_bytes = std::ssize(queue.kept_rings) * (kRingBytes + kCursorBytes);
+  return kept_bytes >= settings.node_bytes_max / 2 && !queue.rings.contains(partition);
 }
 
 void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
@@ -231,7 +232,6 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
                                                            const TenantQuota& max) {
   if (queue.groups.contains(request.group)) return std::nullopt;
 
-  make_room(queue, 1, max);
   std::optional<CapacityError> shortage;
   if (tenants.at(queue.name.tenant).is_out_of_memory(max)) shortage = CapacityError::tenant_full;
   if (memory_bytes >= settings.node_bytes_max) shortage = CapacityError::node_full;
@@ -245,7 +245,11 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
     return std::nullopt;
   }
 
-  if (shortage && !queue.rings.contains(*request.partition)) return std::nullopt;
+  if (has_no_room_for(queue, *request.partition)) shortage = CapacityError::node_full;
+  // Without a cursor, the groups that read all partitions would take the messages of a new one away.
+  if (shortage && !queue.rings.contains(*request.partition))
+    return is_shared && queue.groups.empty() ? std::nullopt : shortage;
+
   Ring& ring = ring_of(queue, *request.partition);
   const bool joins_others = !ring.cursors().empty() && ring.find(request.group) == nullptr;
   if (shortage && joins_others && !is_shared) return shortage;
@@ -259,7 +263,7 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
 
 void Engine::State::register_everywhere(Queue& queue, const std::string& group) {
   for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, group);
-  if (queue.groups.size() < kGroupsMax) queue.groups.insert(group);
+  if (queue.groups.insert(group).second) account(queue, kCursorBytes + std::ssize(group));
 }
 
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
@@ -334,14 +338,13 @@ bool Engine::State::is_idle(const Queue& queue, std::int64_t now_us) const {
          queue.used_at + seconds(settings.idle_seconds) <= now_us;
 }
 
-// Frees partitions that have been empty and unread for idle_seconds, along with their cursors. Only its
-// cursor says that a group reads one partition, so such a partition is kept for a reader that is away. That
-// leaves half of the node's memory to other queues, which cannot free it.
+// Frees partitions that have been empty and unread for idle_seconds. Only its cursor says that a group reads
+// one partition, so such a partition is kept for a reader that is away, however short memory is.
 void Engine::State::drop_idle_rings(Queue& queue, std::int64_t now_us) {
   while (settings.idle_seconds > 0 && !queue.empty_rings.empty()) {
     const auto [since, ring] = *queue.empty_rings.begin();
     if (since + seconds(settings.idle_seconds) > now_us) return;
-    if (memory_bytes < settings.node_bytes_max / 2 && has_own_readers(queue, *ring)) {
+    if (has_own_readers(queue, *ring)) {
       queue.unmark_empty(*ring);
       queue.kept_rings.insert(ring);
     } else {

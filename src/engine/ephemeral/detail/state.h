@@ -148,9 +148,9 @@ struct Queue {
   std::set<std::tuple<std::int64_t, std::uint64_t, Ring*>> heads;
   std::set<std::pair<std::int64_t, Ring*>> empty_rings;  // empty rings, by the time they became empty
   std::map<Ring*, std::int64_t> empty_since;
-  // Further empty rings, which stay until memory is short; see drop_idle_rings().
+  // Further empty rings, which stay for their cursors; see drop_idle_rings().
   std::set<Ring*> kept_rings;
-  // Up to kGroupsMax groups that have popped without a partition. They have a cursor in every ring. Any other
+  // The groups that have popped without a partition. They have a cursor in every ring. Any other
   // group has one only in the rings that it has named, or it would hold messages that it never reads.
   std::set<std::string, std::less<>> groups;
   std::int64_t bytes = 0, memory_bytes = 0;
@@ -182,7 +182,6 @@ struct Queue {
 struct Engine::State : std::enable_shared_from_this<Engine::State> {
   using Queue = detail::Queue;
   using Ring = detail::Ring;
-  static constexpr std::size_t kGroupsMax = 256;
   struct Tenant {
     std::int64_t bytes = 0, queues = 0;
     std::shared_ptr<std::atomic<std::int64_t>> memory_bytes{};  // see Engine::Accounts
@@ -245,8 +244,8 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   // Creates the cursors of the pop's group in the partitions that it reads, if there is memory for them.
   std::optional<CapacityError> register_group(Queue& queue, const PopRequest& request, const TenantQuota& max)
       REQUIRES(mutex);
-  // Frees the queue's kept rings if the tenant or the node has no memory for `bytes` more.
-  void make_room(Queue& queue, std::int64_t bytes, const TenantQuota& max) REQUIRES(mutex);
+  // Returns true if `partition` is new, and the queue's kept rings already take half of the node's memory.
+  bool has_no_room_for(const Queue& queue, std::string_view partition) const REQUIRES(mutex);
   // Gives the group a cursor in every partition, present and future.
   void register_everywhere(Queue& queue, const std::string& group) REQUIRES(mutex);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);

@@ -136,32 +136,53 @@ TEST(Ephemeral, TheIdlePartitionsOfOthersDoNotCostAGroupItsMessage) {
   EXPECT_EQ(take_from(harness, "a", "g"), "1");
 }
 
-TEST(Ephemeral, FreesIdlePartitionsForAPushThatNeedsTheirMemory) {
+TEST(Ephemeral, AGroupThatIsAwayKeepsItsCursorWhenMemoryIsShort) {
   Harness harness({.node_bytes_max = 100'000});
   harness.declare("q", {});
-  for (int i = 0; i < 20; ++i) take_from(harness, std::to_string(i), "g");
+  harness.push("ballast", {std::string(60'000, '1')});
+  take_from(harness, "a", "g");
   harness.executor.run_for(301 * kSecond);
-  ASSERT_EQ(harness.view("q").partitions, 20U);
+  ASSERT_NE(harness.push("q", {std::string(60'000, '1')}, "b"), "");
 
-  const auto free_bytes = static_cast<std::size_t>(100'000 - harness.engine.bytes());
-  harness.push("q", {std::string(free_bytes + 1, '1')}, "a");
-  EXPECT_EQ(harness.depth("q"), 1U);
-  EXPECT_EQ(harness.view("q").partitions, 1U);
+  harness.push("q", {"1"}, "a");
+  take_from(harness, "a", "h");
+  EXPECT_EQ(take_from(harness, "a", "g"), "1");
+}
+
+TEST(Ephemeral, IdlePartitionsThatTakeHalfOfTheMemoryRefuseNewOnesOfTheirQueueOnly) {
+  Harness harness({.node_bytes_max = 100'000});
+  harness.declare("q", {});
+  for (int i = 0; i < 40; ++i) take_from(harness, std::to_string(i), "g");
+  harness.executor.run_for(301 * kSecond);
+
+  PopRequest request = Harness::pop_request("q", "g", 1);
+  request.partition = "new";
+  EXPECT_NE(harness.send(std::move(request))->rejection, "");
+  EXPECT_NE(harness.push("q", {"1"}, "new"), "");
+  EXPECT_EQ(harness.push("other", {"1"}, "new"), "");
+  EXPECT_EQ(harness.push("q", {"1"}, "7"), "");
+}
+
+TEST(Ephemeral, EveryGroupThatReadsAllPartitionsGetsTheMessagesOfANewOne) {
+  Harness harness;
+  for (int i = 0; i < 300; ++i) harness.pop("q", std::to_string(i));
+
+  harness.push("q", {"1"}, "new");
+  for (int i = 0; i < 300; ++i) ASSERT_EQ(take_from(harness, "new", std::to_string(i)), "1") << i;
 }
 
 TEST(Ephemeral, AWaitingPopGetsItsMessageAfterItsIdlePartitionWasFreed) {
-  Harness harness({.node_bytes_max = 100'000});
-  harness.push("ballast", {std::string(60'000, '1')});  // so that no idle partition is kept
-
-  PopRequest request = Harness::pop_request("q", "g", 9);
+  Harness harness;
+  PopRequest request = Harness::pop_request("q", "", 9);
   request.partition = "reply";
   request.wait_until_us = harness.executor.clock().mono_us() + 1000 * kSecond;
   PopRequest audit = Harness::pop_request("q", "audit", 9);
   audit.commit = true;
   audit.wait_until_us = request.wait_until_us;
-  const auto audited = harness.send(std::move(audit));
   const auto waiting = harness.send(std::move(request));
   harness.executor.run_for(301 * kSecond);
+  ASSERT_EQ(harness.view("q").partitions, 0U);
+  const auto audited = harness.send(std::move(audit));
 
   harness.push("q", {"1"}, "reply");
   harness.executor.run_for(kSecond);
