@@ -95,7 +95,7 @@ NEIGHBOURHOODS = {
         audited={"group": "ada*"},
         shared_views=(
             r"(get|list)(Queues?|Messages?)|queue(Depth|Sizes)|list(Partitions|Namespaces|Tasks|GroupLimits|Pauses)|"
-            r"describePartition|searchMessages|partitionsChanged|trace.*|ephemeral.*"
+            r"previewRetention|describePartition|searchMessages|partitionsChanged|trace.*|ephemeral.*"
         ),
     ),
     # It has a queue and a label of its own.
