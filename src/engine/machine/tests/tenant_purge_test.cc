@@ -135,10 +135,10 @@ class TenantPurgeTest : public ::testing::Test {
   }
 
   // Checks the store after every step, since a node may stop at any of them.
-  TenantPurgeOutcome purge() {
+  TenantPurgeOutcome purge(const TenantPurgeCommand& command = {}) {
     TenantPurgeOutcome total;
     for (int steps = 0; !total.done && steps < 100; ++steps) {
-      const auto step = node_.one<TenantPurgeOutcome>(TenantPurgeCommand{}, kPurged);
+      const auto step = node_.one<TenantPurgeOutcome>(command, kPurged);
       total = {total.found || step.found, step.done, total.partitions + step.partitions};
       EXPECT_LE(node_.entries.back().effects.size(), kDeleteChunkRowsMax);
       FindingList findings;
@@ -180,6 +180,19 @@ TEST_F(TenantPurgeTest, TakesSeveralStepsForMoreRowsThanFitInOne) {
   EXPECT_EQ(purge().partitions, kRows);
   for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
     EXPECT_THAT(rows, IsEmpty()) << store::name_of(keyspace);
+}
+
+TEST_F(TenantPurgeTest, KeepsOnlyTheRulesIfAskedTo) {
+  const TenantPurgeCommand keeping{.keeps_rules = true};
+  put(kPurged, "_access", "eve", std::nullopt);
+  const auto only_rules = rows_by_keyspace(node_.store);
+  for (std::size_t i = 0; i <= kDeleteChunkRowsMax; ++i)
+    for (const char* ns : {"_acces", "_access_"}) put(kPurged, ns, std::to_string(i), std::nullopt);
+
+  EXPECT_TRUE(purge(keeping).found);
+  EXPECT_EQ(rows_by_keyspace(node_.store), only_rules);
+  EXPECT_FALSE(purge(keeping).found);
+  EXPECT_TRUE(purge().found);
 }
 
 TEST_F(TenantPurgeTest, DryRunReportsAndWritesNothing) {
