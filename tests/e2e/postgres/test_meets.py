@@ -875,8 +875,8 @@ def test_a_share_group_reads_every_layout(make_broker, shop, layout):
         assert [event["op"] for event in events if event["key"] == {"id": key}] == ["c", "d"]
 
 
-@pytest.mark.parametrize("layout", ["key", "single", {"hash": 4}], ids=["key", "single", "hash"])
-def test_every_layout_reaches_the_consumers_of_a_numbered_topic(make_broker, shop, layout):
+@pytest.mark.parametrize("layout", ["key", "single"])
+def test_a_layout_without_numbers_reaches_the_consumers_of_a_numbered_topic(make_broker, shop, layout):
     kafka = start_kafka(make_broker)
     kafka.topic(2, name="orders")
     start_source(kafka.queen, shop, layout)
@@ -888,3 +888,15 @@ def test_every_layout_reaches_the_consumers_of_a_numbered_topic(make_broker, sho
 
     for key in range(11, 21):
         assert [event["op"] for event in events if event["key"] == {"id": key}] == ["c", "d"]
+
+
+def test_a_hashed_topic_that_a_client_creates_again_gets_its_partitions_before_its_rows(make_broker, shop):
+    kafka = start_kafka(make_broker)
+    start_source(kafka.queen, shop, {"hash": 4})
+    assert kafka.queen.session.delete(kafka.queen.url("/api/v1/resources/queues/orders")).ok
+    kafka.topic(1, name="orders")
+
+    insert(shop, 1, 20)
+
+    wait_status(kafka.queen, "in", lambda status: status["messages"] == 20)
+    assert all(kafka.queen.fetch_all("orders", number) for number in "0123")

@@ -4,6 +4,7 @@
 
 #include "base/time_units.h"
 #include "broker/quota/tenant_limiter.h"
+#include "postgres/source/start.h"
 
 namespace queen::postgres {
 namespace {
@@ -133,6 +134,9 @@ Task<Done> Committer::try_commit(const Cut& end, const Amend& amend, std::option
     finish(end, std::move(pointer));
     co_return {};
   }
+
+  // If a client has created a hashed topic again with fewer partitions, its rows would go to other ones.
+  if (auto done = co_await create_topics(parts_.context, parts_.settings); !done) co_return done;
 
   std::vector<machine::KvOp> others;
   others.reserve(attached_.size());
