@@ -280,7 +280,7 @@ def test_a_finished_message_is_recognised(broker):
     assert row["noop"] is True
     row = ack_by_id(broker, got, [("a", "failed")], lease=NO_LEASE)[0]
     assert row["success"] is False
-    assert "unresolvable" in row["error"]
+    assert "it was completed" in row["error"]
 
 
 def test_targets_are_independent(broker):
