@@ -93,7 +93,8 @@ def test_every_boolean_is_kept_restored_and_checked(broker, name):
         assert status_and_code(response) == (400, "bad_request")
         assert name in response.json()["error"]
     assert row(broker)["options"][name] is other
-    assert post_configuration(broker, options={name: None})["options"][name] is BOOLEANS[name]
+    reset = post_configuration(broker, options={name: None}, endEncryption=name == "encryptionEnabled")
+    assert reset["options"][name] is BOOLEANS[name]
 
 
 def test_string_options(broker):
