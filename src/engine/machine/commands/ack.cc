@@ -17,9 +17,6 @@ namespace {
 constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
-constexpr std::string_view kAlreadySettled =
-    "the message is already committed: it was completed or given up, so it gets no retry and no dead letter; "
-    "an ack also completes the earlier messages of its partition, so report failures first";
 constexpr std::string_view kNoCopy =
     "the dead letters were not all copied from the log or the lake; repeat the acknowledgment, with fewer "
     "messages";
@@ -284,8 +281,10 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
   const auto range = unresolved.empty() ? std::nullopt : cold_look_back(target);
   if (!range) return;
   AckOutcome::LookBack look_back{*range, {}};
+  // An older follower would report every item that it finds there as a success, also a failure.
+  const bool with_failures = upgrade_complete(static_cast<std::uint32_t>(data_version(context.cycle.view)));
   for (const std::size_t i : unresolved)
-    if (!finished[i] && context.ack.items[target.items[i]].status == AckStatus::completed)
+    if (!finished[i] && (with_failures || context.ack.items[target.items[i]].status == AckStatus::completed))
       look_back.items.push_back(target.items[i]);
   if (!look_back.items.empty()) context.out.look_back.push_back(std::move(look_back));
 }

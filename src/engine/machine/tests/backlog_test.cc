@@ -265,7 +265,7 @@ TEST_F(BoundedTopic, StagedRecordsCountAndACommitIsNeverRefused) {
   step(Step::begin);
   EXPECT_EQ(produce(0), none);
   EXPECT_EQ(backlog(), 4);
-  EXPECT_EQ(run(push_of({"2"})).code, ErrorCode::queue_full);
+  EXPECT_EQ(run(PushCommand{{batch_of("q", "0", {"2"})}}).code, ErrorCode::queue_full);
   EXPECT_EQ(produce(3), not_enough_replicas);
   step(Step::abort);
   EXPECT_EQ(backlog(), 1);

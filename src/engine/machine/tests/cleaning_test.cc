@@ -77,6 +77,7 @@ TEST_F(Cleaning, APassReplacesTheBaseAndChargesItToTheQueue) {
   EXPECT_EQ(row().log_start, 5);
   EXPECT_EQ(counters().retained_bytes, row().retained_bytes + 100);
   EXPECT_EQ(appends_of(encode_entry(entries.back()))->at(0).pid, base()->blocks.pid);
+  one<KafkaOutcome>(TopicCommand{"q", TopicCommand::Mode::alter, 2, {}});
   EXPECT_GT(push("1", {"x"}).pid, base()->blocks.pid);
 }
 

@@ -142,6 +142,15 @@ TEST(EntryCodec, EncodesTheSenderOfASequenceExactlyAsGolden) {
   EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
 }
 
+TEST(EntryCodec, EncodesTheDigestsOfASequenceExactlyAsGolden) {
+  const store::SequenceRow row{3, numbered_uuid(2), 4, {{5, 6, 7}}, 8, 9, {10}, {11}};
+  Entry entry;
+  entry.effects = {SequenceSet{{kTenant, 1, "q", 2, "s"}, row}};
+  entry.commands = {{numbered_uuid(1), 0, 1}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_20_sequence.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(encode_entry(entry)).value()), encode_entry(entry));
+}
+
 TEST(EntryCodec, EncodesAnErasureExactlyAsGolden) {
   const store::ErasureRow row{
       "p", 1, 2, 3, 4, {5, 6, 7, 8, 9}, true, {store::LakeErasureState::erased, 10, 11}, 12};

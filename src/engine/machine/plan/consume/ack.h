@@ -39,6 +39,11 @@
 
 namespace queen::machine::detail {
 
+// The error for a failure that is reported after the cursor has passed its message.
+inline constexpr std::string_view kAlreadySettled =
+    "the message is already committed: it was completed or given up, so it gets no retry and no dead letter; "
+    "an ack also completes the earlier messages of its partition, so report failures first";
+
 // The items of one ack command that share a partition and lease, with the rows that they refer to.
 struct AckTarget {
   const AckCommand& command;

@@ -167,13 +167,15 @@ void resolve_duplicate_acks(const AckCommand& ack, const ColdRead& range, const 
       const auto [first, last] = wanted.equal_range(ids.hash_at(i));
       for (auto found = first; found != last; ++found) {
         AckItemOutcome& item = outcome.items[found->second];
-        item.success = item.noop = true;
-        item.error.clear();
+        item.success = item.noop = ack.items[found->second].status == AckStatus::completed;
+        item.error = item.success ? "" : detail::kAlreadySettled;
       }
       wanted.erase(first, last);
     }
   }
-  std::erase_if(items, [&](std::size_t item) { return outcome.items[item].success; });
+  std::erase_if(items, [&](std::size_t item) {
+    return outcome.items[item].success || outcome.items[item].error == detail::kAlreadySettled;
+  });
 }
 
 }  // namespace queen::machine
