@@ -110,10 +110,10 @@ def test_backoff_outlasts_an_outage_of_a_minute(broker, clock):
         ("{group}/partitions/p/dead-letter", {"error": "x" * 4097}, 400, "4096"),
         ("{group}/partitions/p/release", {"leaseId": "x"}, 400, "leaseId"),
         ("{group}/partitions/p/seek", {"offset": 3}, 400, "to 2"),
-        ("{group}/partitions/p/seek", {"offset": -1}, 400, "outside 0"),
+        ("{group}/partitions/p/seek", {"offset": -1}, 400, "at least 0"),
         ("{group}/seek", {"offset": 0}, 400, "needs a partition"),
-        ("configure", {"queue": "x", "options": {"retryMultiplier": 1e300}}, 400, "1..100"),
-        ("configure", {"queue": "x", "options": {"retryJitter": 20}}, 400, "0..1"),
+        ("configure", {"queue": "x", "options": {"retryMultiplier": 1e300}}, 400, "between 1 and 100"),
+        ("configure", {"queue": "x", "options": {"retryJitter": 20}}, 400, "between 0 and 1"),
     ],
 )
 def test_bad_input_is_named_and_changes_nothing(node, queue, path, body, status, text):

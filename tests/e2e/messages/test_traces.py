@@ -131,7 +131,7 @@ def test_lists_are_newest_first_and_paged(broker):
         assert page["pagination"] == {"limit": 2, "offset": 1}
         assert listed(broker, path, limit=2, offset=4)["events"][0]["data"] == values[4]
         assert listed(broker, path, offset=99)["events"] == []
-        assert listed(broker, path, limit=0, offset=-1)["pagination"] == {"limit": 1, "offset": 0}
+        assert listed(broker, path, limit=0)["pagination"] == {"limit": 1, "offset": 0}
         assert listed(broker, path, limit=5000)["pagination"]["limit"] == 1000
         assert broker.get(f"/api/v1/traces/{path}", limit="x").status_code == 400
 

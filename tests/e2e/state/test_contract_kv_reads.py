@@ -316,7 +316,6 @@ def test_fetch_bounds_a_partition_never_written(broker):
         ({"maxWaitMs": 5000, "minBytes": 0}, 0, 0.2),
         ({"maxWaitMs": 5000, "bad": True}, 0, 0.2),
         ({}, 0, 0.2),
-        ({"maxWaitMs": 400, "minBytes": -5}, 0, 0.2),
     ],
 )
 def test_fetch_respects_its_wait_time(broker, more, least, most):

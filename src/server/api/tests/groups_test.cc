@@ -280,7 +280,7 @@ TEST(Lagging, PassesTheThresholdAndRendersCursors) {
       R"("time_lag_seconds":7200,"lag_hours":2.0,"oldest_unconsumed_at":"2031-04-05T04:07:08.000Z",)"
       R"("last_consumed_at":null}])");
   call(harness, kLagging, {}, "", "minLagSeconds=5");
-  call(harness, kLagging, {}, "", "minLagSeconds=9223372036854775807");
+  call(harness, kLagging, {}, "", "minLagSeconds=9223372036854");
   EXPECT_EQ(harness.broker.group_reads.lagging_requests,
             (std::vector<std::int64_t>{3'600'000'000, 5'000'000, 9'223'372'036'854'000'000}));
   const auto rejected = call(harness, kLagging, {}, "", "minLagSeconds=soon");

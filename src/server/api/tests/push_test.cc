@@ -79,16 +79,12 @@ TEST(PushParse, FillsDefaultsAndIgnoresUnknownFields) {
   EXPECT_EQ(parse_push(item(R"("queue":"a","partition":"","payload":0)"))->items[0].partition, "Default");
 }
 
-TEST(PushParse, ReadsEscapedNamesAndKeepsTheLastOfARepeatedField) {
-  const std::string body =
-      R"({"items":[1],"items":[{"que\u0075e":"x","queue":"a\u00e9\/b","payload":1,"payload":"last"}]})";
-  EXPECT_EQ(code_of(body), "bad_body");  // an overridden field is still validated
-  const std::string good =
-      R"({"items":[{"queue":"x","que\u0075e":"a\u00e9\/b","payload":1,"payload":"last"}]})";
+TEST(PushParse, ReadsEscapedNamesAndRefusesARepeatedField) {
+  EXPECT_EQ(code_of(R"({"items":[{"que\u0075e":"x","queue":"y","payload":1}]})"), "bad_request");
+  const std::string good = R"({"items":[{"que\u0075e":"a\u00e9\/b","payload":1}]})";
   const auto parsed = parse_push(good);
   ASSERT_TRUE(parsed);
   EXPECT_EQ(parsed->items[0].queue, "a\xC3\xA9/b");
-  EXPECT_EQ(parsed->items[0].payload, R"("last")");
 }
 
 TEST(PushNames, AreHeldToTheBudget) {

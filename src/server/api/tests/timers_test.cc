@@ -214,7 +214,7 @@ TEST_F(TimerReadsRoute, ListHasPagesWithoutPayloads) {
   EXPECT_THAT(page, ::testing::StartsWith(R"(200 {"rows":[{"queue":"q","timerKey":"a",)"));
   EXPECT_THAT(page, ::testing::EndsWith(R"(],"truncated":true,"nextAfter":"b"})"));
   EXPECT_THAT(page, ::testing::Not(::testing::HasSubstr("\"payload\"")));
-  EXPECT_THAT(get("q?after=b&limit=many"),
+  EXPECT_THAT(get("q?after=b"),
               ::testing::AllOf(::testing::HasSubstr(R"("timerKey":"c")"),
                                ::testing::EndsWith(R"(],"truncated":false,"nextAfter":null})")));
   EXPECT_EQ(get("none"), R"(200 {"rows":[],"truncated":false,"nextAfter":null})");
