@@ -215,7 +215,11 @@ class RamFile final : public File {
   Status sync() override {
     state_->run_change_hook();
     const std::lock_guard guard(state_->mutex);
-    if (auto ok = enter(RamOp::sync, State::Kind::change); !ok) return ok;
+    const bool reaches_disk = epoch_ == state_->epoch && state_->changes_left != 0U;
+    if (auto ok = enter(RamOp::sync, State::Kind::change); !ok) {
+      if (reaches_disk) inode_->fail_sync();
+      return ok;
+    }
     inode_->sync();
     return {};
   }

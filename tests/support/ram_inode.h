@@ -5,6 +5,7 @@
 #include <limits>
 #include <map>
 #include <memory>
+#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -20,8 +21,18 @@ struct RamDisk::Inode {
   Bytes durable;
   std::size_t dirty_from = std::numeric_limits<std::size_t>::max();  // the range written since the last sync
   std::size_t dirty_to = 0;
+  // The sectors that a failed sync has marked clean without writing them, as Linux does. Reads still see
+  // them, but no later sync writes them unless they are changed again.
+  std::set<std::size_t> dropped;
 
   void mark(std::size_t from, std::size_t to) {
+    const auto first = dropped.lower_bound(from / kRamSectorBytes);
+    const auto end = dropped.lower_bound((to + kRamSectorBytes - 1) / kRamSectorBytes);
+    if (from < to && first != end) {
+      from = std::min(from, *first * kRamSectorBytes);
+      to = std::max(to, (*std::prev(end) + 1) * kRamSectorBytes);
+      dropped.erase(first, end);
+    }
     dirty_from = std::min(dirty_from, from);
     dirty_to = std::max(dirty_to, to);
   }
@@ -29,27 +40,39 @@ struct RamDisk::Inode {
     dirty_from = std::numeric_limits<std::size_t>::max();
     dirty_to = 0;
   }
+  // Copies a range of the file into `image`, which is long enough.
+  void write_back(Bytes& image, std::size_t from, std::size_t to) const {
+    for (auto skipped = dropped.lower_bound(from / kRamSectorBytes); from < to; ++skipped) {
+      const std::size_t end = skipped == dropped.end() ? to : std::min(to, *skipped * kRamSectorBytes);
+      if (from < end) image.replace(from, end - from, now, from, end - from);
+      if (skipped == dropped.end()) return;
+      from = (*skipped + 1) * kRamSectorBytes;
+    }
+  }
   // Copies only what changed, so that many small syncs of a long file stay cheap.
   void sync() {
     durable.resize(now.size());
-    const std::size_t to = std::min(dirty_to, now.size());
-    if (dirty_from < to) durable.replace(dirty_from, to - dirty_from, now, dirty_from, to - dirty_from);
+    write_back(durable, dirty_from, std::min(dirty_to, now.size()));
     make_clean();
   }
-  void lose() {
-    now = durable;
+  void fail_sync() {
+    for (std::size_t at = dirty_from / kRamSectorBytes; at * kRamSectorBytes < dirty_to; ++at)
+      dropped.insert(at);
     make_clean();
   }
+  void restart_with(Bytes kept) {
+    now = durable = std::move(kept);
+    dropped.clear();
+    make_clean();
+  }
+  void lose() { restart_with(durable); }
   void tear(Random& random) {
     Bytes kept = durable;
     if (random.next() % 2 == 0) kept.resize(now.size());
     const std::size_t to = std::min({dirty_to, now.size(), kept.size()});
-    for (std::size_t at = dirty_from / kRamSectorBytes * kRamSectorBytes; at < to; at += kRamSectorBytes) {
-      const std::size_t size = std::min(kRamSectorBytes, to - at);
-      if (random.next() % 2 == 0) kept.replace(at, size, now, at, size);
-    }
-    now = durable = std::move(kept);
-    make_clean();
+    for (std::size_t at = dirty_from / kRamSectorBytes * kRamSectorBytes; at < to; at += kRamSectorBytes)
+      if (random.next() % 2 == 0) write_back(kept, at, std::min(at + kRamSectorBytes, to));
+    restart_with(std::move(kept));
   }
   // Keeps the unsynced data before a random byte and loses the rest.
   void tear_at_a_byte(Random& random) {
@@ -58,11 +81,9 @@ struct RamDisk::Inode {
       std::size_t tear_at = dirty_from + random.next() % (dirty_to - dirty_from + 1);
       tear_at = std::min(tear_at, now.size());
       if (kept.size() < tear_at) kept.resize(tear_at);
-      if (dirty_from < tear_at)
-        kept.replace(dirty_from, tear_at - dirty_from, now, dirty_from, tear_at - dirty_from);
+      write_back(kept, dirty_from, tear_at);
     }
-    now = durable = std::move(kept);
-    make_clean();
+    restart_with(std::move(kept));
   }
 };
 

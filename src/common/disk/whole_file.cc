@@ -1,4 +1,4 @@
-// Reads and atomically replaces small files.
+// Reads, copies, rewrites and atomically replaces files.
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -6,6 +6,7 @@
 
 #include "disk/disk.h"
 #include "disk/paths.h"
+#include "disk/rewrite.h"
 
 namespace queen::disk {
 namespace {
@@ -60,6 +61,17 @@ Status File::allocate(std::uint64_t bytes) {
   for (std::uint64_t at = 0; at < bytes; at += zeros.size()) {
     const std::size_t piece = std::min<std::uint64_t>(zeros.size(), bytes - at);
     if (auto done = pwrite(at, BytesView(zeros).substr(0, piece)); !done) return done;
+  }
+  return {};
+}
+
+Status rewrite(File& file, std::uint64_t begin, std::uint64_t end) {
+  Bytes chunk;
+  for (std::uint64_t at = begin; at < end; at += chunk.size()) {
+    chunk.resize(std::min<std::uint64_t>(end - at, 1ULL << 20));
+    const auto got = file.pread(at, chunk);
+    if (!got) return got.error();
+    if (auto done = file.pwrite(at, BytesView(chunk).substr(0, *got)); !done) return done;
   }
   return {};
 }

@@ -279,6 +279,19 @@ void add_columns(Rng& rng, MixedPlan& plan, sink::UnitSettings& sink) {
     step.where = {queue.name, queue.partitions.front()};
 }
 
+// A sync fails, the node restarts and goes on, and then the power fails. Unless the restart was a reboot, it
+// has found what the sync dropped in the page cache.
+void add_failed_sync(Rng& rng, HistoryPlan& plan) {
+  const std::int64_t at_us = rng.between(0, kScriptUs / 2);
+  plan.faults.push_back({.kind = Fault::Kind::disk_error,
+                         .at_us = at_us,
+                         .count = 1 + rng.below(6),
+                         .variant = static_cast<std::uint32_t>(disk::RamOp::sync)});
+  plan.faults.push_back({.kind = Fault::Kind::power,
+                         .at_us = at_us + rng.between(kScriptUs / 4, kScriptUs / 2),
+                         .variant = static_cast<std::uint32_t>(PowerLoss::clean)});
+}
+
 bool fills_disks(const HistoryPlan& plan) {
   if (!plan.cluster) return std::ranges::count(plan.faults, Fault::Kind::disk_full, &Fault::kind) > 0;
   return std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
@@ -386,6 +399,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   if (Rng columns(seed, "mixed shapes"); plan.lake.sink && columns.chance(35))
     add_columns(columns, mixed, *plan.lake.sink->environment);
 
+  if (Rng sync(seed, "mixed failed sync"); !plan.cluster && sync.chance(20)) add_failed_sync(sync, plan);
   if (plan.cluster) draw_lossless_recovery(seed, plan);
   if (plan.cluster) draw_damaged_tails(seed, plan);
   Rng bounds(seed, "mixed bounds");

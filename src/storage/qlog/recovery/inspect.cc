@@ -413,6 +413,8 @@ class Inspection {
 
     context_.progress.scanned(scanner.position() - counted);
     image_.active_starts = std::move(starts_);
+    image_.active_is_checkpointed =
+        listed(file.id) && std::max(file.first_seq, file.highest_seq) <= context_.durable.durable_index;
     image_.complete_seq = std::max(image_.complete_seq, file.first_seq - 1);
     if (scanner.position() < file.sealed_bytes) image_.evidence.lost_synced = true;
     image_.highest_seq = std::max(file.highest_seq, file.first_seq - 1);

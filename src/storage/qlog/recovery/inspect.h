@@ -90,6 +90,8 @@ struct LogImage {
   std::int64_t active_since_us = 0;    // time of the active file's first record; 0 = none
   std::vector<IndexRecord> active_records;  // the message records of the active file, in file order
   SeqPoints active_points;
+  // True if the checkpoint proves that the active file's header and all its records have been synced.
+  bool active_is_checkpointed = false;
   std::vector<SeqStart> active_starts;  // where each entry after the checkpoint starts in the active file
   // The log's record for each Raft entry after the checkpoint, by ascending index: either the full entry, or
   // a stub if another log has that.

@@ -11,7 +11,8 @@
 // An entry is complete if all of its parts and message records are present, with valid checksums. Each part
 // states how many parts the entry has, and the entry lists its message records. Indexes are consecutive, so
 // an entry with no surviving part shows as a gap before any later entry, and counts as incomplete. A complete
-// entry may still be only in the page cache, so what is kept is synced before it is replayed.
+// entry may still be only in the page cache, so what is kept is written again and synced before it is
+// replayed (truncate.h).
 //
 //   entry     10  |  11    12    13    14        The checkpoint includes 10. Entry 13 has two parts, but
 //   log A     10  |  11          13    14        only one is intact. 11 and 12 are replayed; 13 and 14

@@ -6,17 +6,45 @@
 
 #include "base/invariant.h"
 #include "disk/paths.h"
+#include "disk/rewrite.h"
 #include "qlog/format/file_scan.h"
 #include "qlog/format/paths.h"
 
 namespace queen::qlog::detail {
 namespace {
 
-Status open_and_cut(disk::Disk& disk, const std::string& path, const FoundFile& found, FileRole role,
-                    std::uint64_t end, std::uint64_t truncate_from) {
-  const auto file = disk.open(path, disk::Open::read_write);
-  if (!file) return file.error();
-  return cut_file(**file, found, role, end, truncate_from);
+// Checks that the file has only valid records from `begin` to `end`.
+Status check_records(disk::File& file, const std::string& path, std::uint64_t begin, std::uint64_t end) {
+  for (FileScanner scanner(file, end, begin); scanner.position() < end;) {
+    const auto found = scanner.next();
+    if (!found) return found.error();
+    if (found->outcome != Scan::record)
+      return Error{Errc::unavailable,
+                   fmt::format("{} byte {}: a record that a failed sync had left in memory is gone; start "
+                               "the node again",
+                               path, scanner.position())};
+  }
+  return {};
+}
+
+// Truncates a log's active file to `end` bytes, and makes all that it keeps durable.
+Status cut_active_file(disk::Disk& disk, const std::string& root, const LogImage& image, std::uint64_t end,
+                       std::uint64_t truncate_from) {
+  const FoundFile& found = image.files.back();
+  const std::string path = record_file(root, image.id, found.id);
+  const auto opened = disk.open(path, disk::Open::read_write);
+  if (!opened) return opened.error();
+  disk::File& file = **opened;
+  if (image.active_is_checkpointed) return cut_file(file, found, FileRole::active, end, truncate_from);
+
+  const std::uint64_t tail = image.active_starts.empty() ? end : image.active_starts.front().position;
+  INVARIANT(tail <= end, "{} is cut at {}, before the checkpoint at {}", path, end, tail);
+  Status done = disk::rewrite(file, 0, kFileHeaderBytes);
+  if (done) done = disk::rewrite(file, tail, end);
+  if (done) done = cut_file(file, found, FileRole::active, end, truncate_from);
+
+  // The kernel may have evicted a page since the inspection, so that its old contents were written instead.
+  return done ? check_records(file, path, tail, end) : done;
 }
 
 // Truncates a log's sealed files, oldest first. The order matters for a crash: a file's header gives its
@@ -31,8 +59,10 @@ Status cut_sealed_files(disk::Disk& disk, const std::string& root, LogImage& ima
     if (file.cut_at)
       if (auto done = remove_directory_files(disk, root, image.id, file.id); !done) return done;
     const std::uint64_t end = file.cut_at.value_or(file.bytes);
-    const std::string path = record_file(root, image.id, file.id);
-    if (auto done = open_and_cut(disk, path, file, FileRole::sealed, end, truncate_from); !done) return done;
+    const auto opened = disk.open(record_file(root, image.id, file.id), disk::Open::read_write);
+    if (!opened) return opened.error();
+    if (auto done = disk::rewrite(**opened, 0, kFileHeaderBytes); !done) return done;
+    if (auto done = cut_file(**opened, file, FileRole::sealed, end, truncate_from); !done) return done;
 
     file.index_missing = file.index_missing || end != file.bytes;
     file.bytes = end;
@@ -139,8 +169,7 @@ Result<LogState> repair_log(disk::Disk& disk, const std::string& root, LogImage 
   state.active.length = active_end_below(image, truncate_from);
   state.active.first_seq = std::min(active.first_seq, truncate_from);
   state.active.highest_seq = std::min(image.highest_seq, truncate_from - 1);
-  auto cut = open_and_cut(disk, record_file(root, image.id, active.id), active, FileRole::active,
-                          state.active.length, truncate_from);
+  auto cut = cut_active_file(disk, root, image, state.active.length, truncate_from);
   if (!cut) return std::move(cut).error();
 
   if (!state.active.empty()) state.active.opened_us = image.active_since_us;

@@ -1,8 +1,12 @@
 // The last phase of recovery (see recovery.cc), and the only one that modifies the disk. It copies the bytes
 // that are about to be removed, cuts every log before the first incomplete entry, and removes leftover files.
 //
-// What is kept is synced too. After a crash of only the process, a complete entry may exist only in the page
-// cache, and it must not be lost once it has been replayed and clients have seen its effects.
+// What is kept is made durable too. After a crash of only the process, a complete entry may exist only in the
+// page cache, and it must not be lost once it has been replayed and later entries depend on it. A sync is not
+// enough for that, because the process may have ended over a failed one (disk/rewrite.h). So these are
+// written again: an active file's header and its records after the checkpoint, and the header of a sealed
+// file that is cut. All else had been synced, because a log is sealed or checkpointed only after a sync that
+// succeeded.
 #pragma once
 
 #include <string>

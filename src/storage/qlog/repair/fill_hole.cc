@@ -126,8 +126,11 @@ Result<bool> fill_hole(const Hole& hole, const RecordRange& range, EntryIndex co
 
   Status done = hole.file->pwrite(hole.begin, filling.bytes());
   if (done) done = hole.file->sync();
-  if (!done) return std::move(done).error();
-  return true;
+  if (done) return true;
+
+  // After a failed sync the page cache would show a repair that the disk lacks.
+  hole.file->drop_cache(0, 0);
+  return std::move(done).error();
 }
 
 }  // namespace queen::qlog

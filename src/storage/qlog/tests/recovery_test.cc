@@ -51,6 +51,33 @@ TEST(Recovery, ReplaysAboveTheDurableIndexOnly) {
   EXPECT_EQ(node.logs->recovery().last_index, 3u);
 }
 
+TEST(Recovery, KeepsWhatAFailedSyncLeftInThePageCacheAcrossALaterPowerLoss) {
+  // With files of 1 KiB, the syncs that fail are also those of headers and seals.
+  for (const std::uint64_t segment_bytes : {1 << 10, 1 << 20}) {
+    for (std::uint64_t nth = 1; nth <= 12; ++nth) {
+      SCOPED_TRACE(fmt::format("sync {} fails, files of {} bytes", nth, segment_bytes));
+      Node node;
+      node.options.segment_bytes = segment_bytes;
+      const auto write_next = [&node](std::uint64_t index) {
+        return node.write({{.index = index, .messages = {}, .touched = {{3}}, .note = Bytes(1500, 'n')}});
+      };
+      node.must_open();
+      node.disk.fail(disk::RamOp::sync, nth, Errc::unavailable, EIO);
+      for (std::uint64_t index = 1; node.disk.failures_left() > 0; ++index)
+        ignore(write_next(index), "one of them fails");
+
+      node.disk.end_process();
+      ASSERT_TRUE(node.open());
+      const std::uint64_t acknowledged = node.logs->recovery().last_index + 1;
+      ASSERT_TRUE(write_next(acknowledged));
+
+      node.disk.crash();
+      ASSERT_TRUE(node.open());
+      EXPECT_EQ(node.replayed().size(), acknowledged);
+    }
+  }
+}
+
 TEST(Recovery, ReplayStopsAtTheFirstErrorOfApply) {
   Node node;
   node.must_open();

@@ -11,6 +11,7 @@
 #include <system_error>
 #include <utility>
 
+#include "disk/rewrite.h"
 #include "store/checkpoint/lmdb_check.h"
 
 namespace queen::store::detail {
@@ -73,6 +74,15 @@ Status sync_directory(const std::string& directory) {
   if (code != 0) out = failed();
   ::close(fd);
   return out;
+}
+
+// Makes the last transaction durable. Its other pages were synced before its meta page was written, but a
+// process that ended during that write may have left the meta page only in the page cache.
+Status rewrite_meta_pages(const std::string& path, const LmdbFileInfo& info) {
+  const auto file = disk::make_posix_disk()->open(path, disk::Open::read_write);
+  if (!file) return file.error();
+  const Status written = disk::rewrite(**file, 0, 2 * info.page_bytes);
+  return written ? (*file)->sync() : written;
 }
 
 std::uint64_t item_bytes(const LmdbTable::Item& item) {
@@ -178,6 +188,7 @@ Status LmdbFile::open() {
   const std::uint64_t used = (info->last_page + 1) * info->page_bytes;
   map_bytes_ = rounded_map(policy_.grows && used > policy_.bytes / 2 ? used * 4 : policy_.bytes);
   if (auto opened = open_env(); !opened) return opened;
+  if (auto durable = *exists ? rewrite_meta_pages(path_, *info) : Status(); !durable) return durable;
 
   // Sync the directory, which LMDB does not do. A failure matters only if the file has just been created.
   if (auto synced = sync_directory(directory_); !*exists && !synced) return synced;
