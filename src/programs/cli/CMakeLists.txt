@@ -10,6 +10,7 @@ queen_add_module(cli_framework
   framework/login.cc
   framework/output.cc
   framework/progress.cc
+  framework/running_members.cc
   framework/table.cc
   framework/values.cc
   framework/yaml.cc)

@@ -28,6 +28,12 @@ struct DiscardBody {
 };
 BOOST_DESCRIBE_STRUCT(DiscardBody, (), (name))
 
+struct MemberAddress {
+  NodeId node{};
+  std::string http_address{};
+};
+BOOST_DESCRIBE_STRUCT(MemberAddress, (), (node, http_address))
+
 struct GroupPlanView {
   std::uint32_t group = 0;
   replica::Finding finding{};
@@ -42,10 +48,11 @@ struct GroupPlanView {
   std::vector<NodeId> lost_nodes{}, promoted{};
   std::vector<replica::Loss> losses{};
   std::vector<replica::Choice> choices{};
+  std::vector<MemberAddress> not_reached{};  // the members whose peer ports did not respond
 };
 BOOST_DESCRIBE_STRUCT(GroupPlanView, (),
                       (group, finding, recovers, node, history, entry, term, damaged, serving,
-                       data_through_us, lost_nodes, promoted, losses, choices))
+                       data_through_us, lost_nodes, promoted, losses, choices, not_reached))
 
 struct LeftoverView {
   NodeId node{};
@@ -67,7 +74,7 @@ struct RecoveryView {
 };
 BOOST_DESCRIBE_STRUCT(RecoveryView, (), (reached, not_reached, digest, applied, placed, groups, set_aside))
 
-GroupPlanView view_of(const replica::GroupPlan& plan) {
+GroupPlanView view_of(const replica::GroupPlan& plan, const std::vector<NodeId>& reached) {
   GroupPlanView out{.group = plan.group, .finding = plan.finding, .choices = plan.choices};
   const replica::HistoryId serving = plan.kept ? plan.order.next : plan.serving;
   if (serving != replica::HistoryId{}) out.serving = serving;
@@ -83,6 +90,9 @@ GroupPlanView view_of(const replica::GroupPlan& plan) {
   out.lost_nodes = plan.lost_nodes;
   out.promoted = plan.order.promoted;
   out.losses = plan.kept->losses;
+  for (const replica::Member& member : plan.order.members)
+    if (std::ranges::count(reached, member.id) == 0)
+      out.not_reached.push_back({member.id, member.http_address});
   return out;
 }
 
@@ -93,7 +103,7 @@ RecoveryView view_of(const HistoryService::Recovery& recovery) {
                    .digest = plan.digest,
                    .applied = recovery.applied,
                    .placed = plan.placed};
-  for (const replica::GroupPlan& group : plan.groups) out.groups.push_back(view_of(group));
+  for (const replica::GroupPlan& group : plan.groups) out.groups.push_back(view_of(group, plan.reached));
   for (const replica::Leftover& copy : plan.set_aside)
     out.set_aside.push_back({.node = copy.node,
                              .name = copy.name,

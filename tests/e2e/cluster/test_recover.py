@@ -9,6 +9,7 @@ import time
 import pytest
 import requests
 
+import kv_ops
 from cluster import peer_list
 from erasures import erase, erasure_path, files_of, populate, wait_erasure
 from harness import BASELINE, BINARY
@@ -388,6 +389,45 @@ def test_a_group_that_has_a_majority_is_not_recovered_from_a_stale_follower(make
 
 @pytest.mark.full
 @with_and_without_placement
+def test_a_follower_that_is_cut_off_is_not_recovered_while_the_others_respond_over_http(make_cluster, layout, group):
+    cluster, ledger = make_cluster(proxied=True, **TOKEN, **layout).start(), Ledger()
+    alone, *majority = cluster
+    ledger.push(alone, 5)
+    cluster.wait_applied(group=group)
+    cluster.isolate(alone)
+    ledger.push(majority[0], 5)
+
+    wait_plan(alone, dict.fromkeys({0, group}, "no_majority"))
+    refused = operator(alone)("cluster", "recover", "--yes", status=1)
+    assert f"still runs at {majority[0].http_address}" in refused.stderr
+
+    alone.kill9()
+    wait_until(lambda: majority[0].raft(group)["leader"])
+    refused = operator(alone)("data", "recover", alone.directory, "--group", group, "--yes", status=2)
+    assert "has a leader" in refused.stderr
+
+    cluster.heal(drop=True)
+    alone.start()
+    wait_stored(cluster, ledger.names)
+    assert [aside_copies(node) for node in cluster] == [[], [], []]
+
+
+@pytest.mark.full
+def test_a_recovery_issues_higher_kv_versions_than_the_writes_that_it_gives_up(make_cluster):
+    cluster = make_cluster(proxied=True, **TOKEN).start()
+    alone, *majority = cluster
+    cluster.wait_applied()
+    cluster.isolate(alone)
+    leader = cluster.leader(majority)
+    lost = [kv_ops.one(leader, kv_ops.put())["version"] for _ in range(3)]
+    kill(*majority)
+
+    recover_alone(alone)
+    assert kv_ops.one(alone, kv_ops.put())["version"] > lost[-1]
+
+
+@pytest.mark.full
+@with_and_without_placement
 def test_a_recovery_behind_a_partition_can_be_undone_by_choosing_a_copy_that_is_set_aside(make_cluster, layout, group):
     cluster, ledger = make_cluster(proxied=True, **TOKEN, **layout).start(), Ledger()
     alone, *majority = cluster
@@ -398,7 +438,7 @@ def test_a_recovery_behind_a_partition_can_be_undone_by_choosing_a_copy_that_is_
     cluster.wait_applied(majority, group=group)
 
     wait_plan(alone, dict.fromkeys({0, group}, "no_majority"))
-    recover(alone)
+    recover(alone, "--force")
     wait_until(lambda: try_push(alone, "by mistake", "q").status_code == 201)
     cluster.heal(drop=True)
     for node in majority:

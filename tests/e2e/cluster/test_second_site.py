@@ -47,7 +47,8 @@ def take_over(cluster, second: list, placed: bool) -> dict[int, float]:
     """Step 2. Returns the time up to which the plan has promised the data of each group."""
     groups = range(3 if placed else 1)
     wait_plan(second[0], dict.fromkeys(groups, "no_majority"), reached=second)
-    plan = operator(second[0]).json(*command_of_runbook("cluster recover"), "--yes", "-o", "json")
+    # The first site still runs, and only its peer links are cut.
+    plan = operator(second[0]).json(*command_of_runbook("cluster recover"), "--force", "--yes", "-o", "json")
     assert plan["notReached"] == [1, 2, 3]
 
     for node in second:

@@ -10,6 +10,7 @@
 #include "cli/framework/api_call.h"
 #include "cli/framework/interrupt.h"
 #include "cli/framework/json_view.h"
+#include "cli/framework/running_members.h"
 #include "config/reader.h"
 #include "json/writer.h"
 
@@ -181,6 +182,25 @@ Outcome remaining_work(JsonView plan) {
   return {Exit::user, fmt::format("group {} still has no leader; the plan says why", fmt::join(left, ", "))};
 }
 
+// Fails if a voter that the plan takes for lost responds on its HTTP port, or any other member there knows a
+// leader.
+Outcome check_lost_nodes_are_down(JsonView plan) {
+  std::map<std::int64_t, std::string> addresses;
+  for (const JsonView group : plan["groups"].elements())
+    for (const JsonView member : group["notReached"].elements())
+      addresses.emplace(member["node"].integer(), member["httpAddress"].text());
+
+  for (const auto& [node, member] : find_running_members(addresses)) {
+    for (const JsonView group : plan["groups"].elements()) {
+      const std::int64_t number = group["group"].integer();
+      const bool is_lost = std::ranges::count(group["lostNodes"].elements(), node, &JsonView::integer) > 0;
+      if (group["recovers"].is_true() && (is_lost || member.groups_with_leader.contains(number)))
+        return {Exit::user, refusal_of_recovery(number, node, member)};
+    }
+  }
+  return Exit::ok;
+}
+
 Outcome confirm_loss(const Invocation& in, JsonView plan) {
   std::set<std::int64_t> lost;
   for (const JsonView group : plan["groups"].elements())
@@ -235,6 +255,8 @@ Outcome run_recover(Invocation& in) {
     in.out().flush();
     if (!acts) return remaining_work(proposed);
 
+    if (!in.flag("force"))
+      if (Outcome down = check_lost_nodes_are_down(proposed); !down.ok()) return down;
     if (Outcome confirmed = confirm_loss(in, proposed); !confirmed.ok()) return confirmed;
     const std::string digest = proposed["digest"].text();
     plan = client->plan(keeps, digest);
@@ -297,6 +319,7 @@ Command recover_command() {
           .summary = "Recover the Raft groups that have lost their majority",
           .options = {{"--keep", Type::list, "GROUP=HISTORY: continue this history, and give up the others"},
                       {"--dry-run", Type::flag, "Only print the plan"},
+                      kForceRecovery,
                       kYesOption},
           .examples = {"queenctl cluster recover", "queenctl cluster recover --keep 3=7c1e"},
           .run = run_recover,

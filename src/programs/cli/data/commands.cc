@@ -10,6 +10,7 @@
 #include "cli/data/dump.h"
 #include "cli/data/verify.h"
 #include "cli/framework/invocation.h"
+#include "cli/framework/running_members.h"
 #include "qlog/recovery/truncation_marker.h"
 #include "replica/histories/history_store.h"
 
@@ -63,6 +64,18 @@ Outcome run_data_truncate(Invocation& in) {
   return Exit::ok;
 }
 
+// Fails if a member that the copy lists knows a leader of `group`.
+Outcome check_group_has_no_leader(const replica::Copy& copy, std::int64_t group) {
+  std::map<std::int64_t, std::string> addresses;
+  for (const replica::Member& member : copy.members)
+    addresses.emplace(static_cast<std::int64_t>(member.id.value), member.http_address);
+
+  for (const auto& [node, member] : find_running_members(addresses))
+    if (member.groups_with_leader.contains(group))
+      return {Exit::unusable, refusal_of_recovery(group, node, member)};
+  return Exit::ok;
+}
+
 // Only saves the plan. The node's next start carries it out, as it does a plan of `queenctl cluster recover`.
 Outcome run_data_recover(Invocation& in) {
   const auto disk = disk::make_posix_disk();
@@ -87,6 +100,12 @@ Outcome run_data_recover(Invocation& in) {
   const auto store =
       replica::HistoryStore::open(*disk, root, groups.count(), random, Logger(null_log(), "raft"));
   if (!store) return {Exit::unusable, store.error().what};
+  if (!in.flag("force")) {
+    const replica::Copy copy = (*store)->report(group).replica.copy;
+    if (Outcome down = check_group_has_no_leader(copy, static_cast<std::int64_t>(group)); !down.ok())
+      return down;
+  }
+
   in.out().note(
       "LOST: all that the other members have acknowledged beyond this copy, or will acknowledge, and all "
       "that "
@@ -189,6 +208,7 @@ Group data_commands() {
                 .summary = "Make the last copy of a Raft group its only voter at the next start",
                 .options = {kDirectory,
                             {"--group", Type::integer, "The Raft group, if there are several"},
+                            kForceRecovery,
                             kYesOption},
                 .examples = {"queenctl data recover /var/lib/queen/raft"},
                 .run = run_data_recover,
