@@ -29,7 +29,8 @@ struct Stage {
   std::shared_ptr<MixedBackup> backup = {};                // the last one that was completed
   // Clients that repeated an InitProducerId. As in Kafka, the earlier one fences them if it runs later.
   std::set<std::uint32_t> unanswered_inits = {};
-  int shortages = 0, cuts = 0;  // that actors have begun and not yet ended
+  std::set<std::string> ended_encryption = {};  // the queues for which an operator has asked for that
+  int shortages = 0, cuts = 0;                  // that actors have begun and not yet ended
 
   Client& new_client() { return *clients.emplace_back(harness.new_client()); }
   // Returns whether the faults of the plan are over. A restored node has none.

@@ -83,6 +83,17 @@ machine::AckCommand ack_for(const Turn& turn, const Lease& lease, std::size_t co
   return ack;
 }
 
+// Reports a failure of the lease's first message, which has been completed.
+Task<void> fail_too_late(Turn turn, const Lease& lease) {
+  const auto result = co_await submit<machine::AckOutcome>(
+      turn.client, ack_for(turn, lease, 0, AckStatus::failed), kTimeoutUs);
+  if (!result || !result->ok()) co_return;
+
+  if (const machine::AckItemOutcome& item = result->outcome.items.at(0); item.success && !item.dlq)
+    turn.client.trace().violate("a failure that succeeds takes effect", "{} in {}/{} at offset {}",
+                                turn.group, turn.where.queue, turn.where.partition, lease.offset_of(0));
+}
+
 Task<void> ack_alone(Turn turn, const Lease& lease, std::size_t completed, AckStatus status) {
   machine::AckCommand ack = ack_for(turn, lease, completed, status);
   const bool only_completes = ack.items.size() == completed;
@@ -93,8 +104,9 @@ Task<void> ack_alone(Turn turn, const Lease& lease, std::size_t completed, AckSt
   if (only_completes) require_admitted(turn, "an ack", result->code);
   if (!result->ok()) co_return;
   require_acked(turn, lease, result->outcome);
-  if (completed > 0 && result->outcome.items.at(completed - 1).success)
-    require_settled(turn, lease, lease.offset_of(completed - 1), result->after_us);
+  if (completed == 0 || !result->outcome.items.at(completed - 1).success) co_return;
+  require_settled(turn, lease, lease.offset_of(completed - 1), result->after_us);
+  if (turn.rng().chance(10)) co_await fail_too_late(turn, lease);
 }
 
 Task<void> ack_in_transaction(Turn turn, const Lease& lease, std::size_t completed, AckStatus status) {

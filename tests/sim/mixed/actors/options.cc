@@ -167,8 +167,10 @@ Task<void> set_any_cleanup(Turn turn) {
 
 Task<void> toggle_encryption(Turn turn) {
   if (turn.stage.harness.cipher == nullptr) co_return;
-  const Numbers numbers{{"encryptionEnabled", !turn.queue().options.encryption_enabled}};
-  co_await change_numbers(turn, numbers);
+  machine::ConfigureCommand body;
+  body.integers = {{"encryptionEnabled", !turn.queue().options.encryption_enabled}};
+  body.ends_encryption = turn.queue().options.encryption_enabled && turn.rng().chance(70);
+  co_await change_options(turn, std::move(body));
 }
 
 // Limits
@@ -256,7 +258,14 @@ Task<void> change_options(Turn turn, machine::ConfigureCommand body) {
   const Request request{.kind = Request::Kind::configure,
                         .where = {body.queue, ""},
                         .retention = with_options(turn.queue().retention, changed)};
-  co_await order(turn, request, std::move(body));
+  if (body.ends_encryption) turn.stage.ended_encryption.insert(body.queue);
+  const bool was_encrypted = turn.queue().options.encryption_enabled;
+  const auto result = co_await order(turn, request, std::move(body));
+
+  const bool lost_encryption =
+      was_encrypted && result && result->ok() && !result->outcome.row.encryption_enabled;
+  if (lost_encryption && !turn.stage.ended_encryption.contains(turn.where.queue))
+    trace.violate("only endEncryption ends encryption", "{} is no longer encrypted", turn.where.queue);
 }
 
 }  // namespace actor

@@ -33,7 +33,8 @@ std::int64_t draw_count(Rng& rng) {
 }
 
 const crypto::PayloadCipher* cipher_for(const Turn& turn) {
-  return turn.queue().options.encryption_enabled ? turn.stage.harness.cipher : nullptr;
+  const bool may_inherit = turn.queue().kind == QueueKind::absent;
+  return may_inherit || turn.queue().options.encryption_enabled ? turn.stage.harness.cipher : nullptr;
 }
 
 void record_push(const Turn& turn, const Ids& ids, const machine::PushOutcome* outcome) {

@@ -51,7 +51,7 @@ Task<void> await_state(Turn turn, std::function<bool()> done);
 // Tells the model of `count` records for the turn's partition, and returns their ids.
 Ids new_records(const Turn& turn, RecordKind kind, std::int64_t count);
 std::int64_t draw_count(Rng& rng);
-// Returns null unless the turn's queue is encrypted.
+// Returns null unless the turn's queue is encrypted, or has been deleted and so may pass that on.
 const crypto::PayloadCipher* cipher_for(const Turn& turn);
 // `outcome` is null if the push was refused.
 void record_push(const Turn& turn, const Ids& ids, const machine::PushOutcome* outcome);
