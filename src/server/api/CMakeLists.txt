@@ -5,6 +5,7 @@ queen_add_module(api
   ignored_input.cc
   openapi.cc
   relayed.cc
+  remnants.cc
   request.cc
   resources.cc
   scan_queue.cc

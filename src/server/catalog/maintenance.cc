@@ -2,6 +2,7 @@
 // TablePolicy, which its owner polls.
 #include <fmt/format.h>
 
+#include "api/remnants.h"
 #include "catalog/lake.h"
 #include "query/state/state_reads.h"
 #include "sink/format/live_files.h"
@@ -55,7 +56,8 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, PolicyChange change
   const broker::ChangedEntry entry{.queue = queue, .since_us = std::nullopt, .after = "", .limit = 1};
   const auto log = request.broker().queries().changed(request.tenant, {&entry, 1});
   const bool exists = log.entries[0].error != sink::kErrorUnknown;
-  if (auto error = check_maintained(*lake, queue, exists)) co_return *error;
+  const bool awaits_lake = api::messages_awaiting_lake(request, queue) > 0;
+  if (auto error = check_maintained(*lake, queue, exists || awaits_lake)) co_return *error;
   const bool drops = drop == Drops::yes;
   if (drops && exists)
     co_return RequestError{ErrorCode::table_conflict,
@@ -76,6 +78,12 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, PolicyChange change
   if (outcome->failed_index)
     co_return RequestError{ErrorCode::table_conflict,
                            "another request has changed the table's policy; retry"};
+
+  if (drops) {
+    const machine::RemnantReleaseCommand release{.queue = queue, .dropped_before = policy.drop_before};
+    const auto released = co_await api::release_remnants(request, release);
+    if (!released) co_return released.error();
+  }
   co_return LakeTablePolicy{queue, policy.retention_seconds};
 }
 
@@ -190,6 +198,24 @@ Task<Reply<LakeTablePolicy>> drop_lake_table(Request& request) {
   return change_policy(request, drop, Drops::yes);
 }
 
+struct LakeWaitEnded {
+  std::string_view queue;
+  std::uint64_t given_up = 0;
+  static constexpr std::array kFields{
+      field("given_up", "At most this many messages will not reach the lake.")};
+};
+BOOST_DESCRIBE_STRUCT(LakeWaitEnded, (), (queue, given_up))
+
+// It needs no sink on this node, because one that has been turned off is a reason to use it.
+Task<Reply<LakeWaitEnded>> give_up_waiting(Request& request) {
+  const machine::RemnantReleaseCommand release{.queue = request.param("queue"), .force = true};
+  if (!is_utf8(release.queue)) co_return api::bad_request("the queue must be UTF-8");
+  if (auto rejection = request.check_policy({})) co_return *rejection;
+  const auto given_up = co_await api::release_remnants(request, release);
+  if (!given_up) co_return given_up.error();
+  co_return LakeWaitEnded{request.param("queue"), *given_up};
+}
+
 struct TableDecoding {
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
   static constexpr std::array kFields{
@@ -269,6 +295,13 @@ std::vector<api::Route> maintenance_routes() {
               "Looks for every file in the bucket, in the background, and gives up those that are not there.")
           .responds(404, kNoSink)
           .responds(409, kOff),
+      route<give_up_waiting>(post, "/api/v1/lake/queues/:queue/give-up", api::kAdminister, kManagesQueue,
+                             bounded)
+          .consistent()
+          .describe("giveUpLakeWait", "Stop keeping removed messages for the lake",
+                    "Frees the messages that a deletion or `maxWaitTimeSeconds` has removed from a queue of "
+                    "this name, and that "
+                    "wait for a sink. The lake records them as lost. The queue's present messages stay."),
       route<drop_lake_table>(del, "/api/v1/lake/queues/:queue/table", api::kAdminister, kManagesQueue,
                              bounded)
           .consistent()

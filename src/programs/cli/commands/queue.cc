@@ -100,6 +100,25 @@ Option flag_of(const machine::QueueOption& option, std::string_view field) {
                      option.max);
 }
 
+Outcome delete_queue(Invocation& in) {
+  const auto body = fetch_json(
+      in, {.method = "DELETE", .path = kQueuePath, .confirm = "Delete queue {QUEUE} and all its messages"});
+  if (!body) return body.error();
+
+  const JsonView response(*body);
+  const std::int64_t waiting = response["awaitingLake"].integer(), given_up = response["givenUp"].integer();
+  if (waiting > 0)
+    in.out().note(
+        fmt::format("The log keeps {} messages until they are in the lake; --force gives them up", waiting));
+  if (given_up > 0) in.out().note(fmt::format("Gave up {} messages that the lake may lack", given_up));
+
+  const bool existed = response["existed"].is_true();
+  in.out().result(*body, existed        ? "Deleted " + response["queue"].text()
+                         : given_up > 0 ? "Freed the log"
+                                        : "Nothing to do");
+  return existed || given_up > 0 ? Exit::ok : Exit::nothing;
+}
+
 }  // namespace
 
 const std::vector<Option>& queue_options() {
@@ -182,13 +201,11 @@ Group queue_commands() {
                                        {"PARTITION-RATE", "partitionRateLimit"}}}})},
               {.name = "delete",
                .summary = "Delete a queue with its messages, dead letters and cursors",
-               .options = {kQueueArgument, kYesOption},
+               .options = {kQueueArgument,
+                           {"--force", Type::flag, "Do not keep the messages that the lake lacks", "?force"},
+                           kYesOption},
                .examples = {"queenctl queue delete orders --yes"},
-               .run = calls({.method = "DELETE",
-                             .path = kQueuePath,
-                             .confirm = "Delete queue {QUEUE} and all its messages",
-                             .found = "existed",
-                             .done = "Deleted {QUEUE}"})}}};
+               .run = delete_queue}}};
 }
 
 Group partition_commands() {

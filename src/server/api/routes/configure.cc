@@ -2,6 +2,7 @@
 #include <boost/describe/enum_to_string.hpp>
 #include <cmath>
 
+#include "api/remnants.h"
 #include "api/resources.h"
 #include "api/routes/views.h"
 #include "query/history/history.h"
@@ -279,22 +280,44 @@ Task<Reply<GroupLimits>> set_group_limits(Request& request, Query<ModeQuery> que
   co_return GroupLimits{own != nullptr ? *own : inherited};
 }
 
+struct QueueDeletion {
+  bool force = false;
+  static constexpr std::array kFields{field("force",
+                                            "Frees the log at once, also if the queue was deleted earlier. "
+                                            "The lake records the messages that it lacks as lost.")};
+};
+BOOST_DESCRIBE_STRUCT(QueueDeletion, (), (force))
+
 struct QueueDeleted {
   bool deleted, existed;
   std::string_view queue;
   Omitted<std::string_view> message{};
+  Omitted<std::uint64_t> awaiting_lake{}, given_up{};
+  static constexpr std::array kFields{
+      field("awaiting_lake", "The messages that the log keeps until a sink has committed them."),
+      field("given_up", "With `force`: at most this many messages will not reach the lake.")};
 };
-BOOST_DESCRIBE_STRUCT(QueueDeleted, (), (deleted, existed, queue, message))
+BOOST_DESCRIBE_STRUCT(QueueDeleted, (), (deleted, existed, queue, message, awaiting_lake, given_up))
 
 // Deleting a missing queue succeeds, because clients commonly delete a queue before creating it.
-Task<Reply<QueueDeleted>> delete_queue(Request& request) {
+Task<Reply<QueueDeleted>> delete_queue(Request& request, Query<QueueDeletion> in) {
   const machine::QueueDeleteCommand command{request.param("queue"), 0};
   if (!is_utf8(command.queue)) co_return bad_request("the queue must be UTF-8");
   if (!request::names_fit(request.tenant, command.queue, {})) co_return request::name_too_long();
   const auto deleted = co_await request.submit(command);
   if (!deleted) co_return deleted.error();
-  if (deleted->existed) co_return QueueDeleted{true, true, command.queue};
-  co_return QueueDeleted{false, false, command.queue, "Queue not found, nothing was deleted"};
+
+  QueueDeleted out{deleted->existed, deleted->existed, command.queue};
+  if (in.force) {
+    const machine::RemnantReleaseCommand release{.queue = command.queue, .force = true};
+    const auto given_up = co_await release_remnants(request, release);
+    if (!given_up) co_return given_up.error();
+    if (*given_up > 0) out.given_up = *given_up;
+  }
+  if (const auto waiting = messages_awaiting_lake(request, command.queue); waiting > 0)
+    out.awaiting_lake = waiting;
+  if (!out.existed && !out.given_up) out.message = "Queue not found, nothing was deleted";
+  co_return out;
 }
 
 Route configure_route() {
@@ -334,7 +357,10 @@ std::vector<Route> routes() {
       route<delete_queue>(del, "/api/v1/resources/queues/:queue", kAdminister, in_path(Action::manage),
                           bounded)
           .describe("deleteQueue", "Delete a queue",
-                    "Removes it with everything in it. Succeeds also if it does not exist.")
+                    "Removes it with everything in it. Succeeds also if it does not exist. The name is free "
+                    "at once; "
+                    "under `--lake` or with `retentionSinkHold`, the log keeps the last messages until they "
+                    "are in the lake.")
           .example({}, R"({"deleted":true,"existed":true,"queue":"orders"})"),
   };
 }
