@@ -321,6 +321,12 @@ def test_a_node_needs_no_other_key_and_finds_a_provider_that_starts_later(make_b
     assert call(proxy.broker, SERVICE).status_code == 401
 
 
+def test_an_id_token_gets_503_on_both_ports_while_the_provider_is_down(make_broker, tmp_path):
+    provider = Provider(tmp_path)
+    proxy = start_proxy(make_broker(), **provider.settings)
+    assert [call(port, provider.token()).status_code for port in (proxy, proxy.broker)] == [503, 503]
+
+
 def test_only_a_person_with_a_role_logs_in_to_kafka(make_broker, site):
     settings = {name: value for name, value in site.provider.settings.items() if not name.startswith("QUEEN_PROXY_")}
     broker = make_broker(**kafka_env(**settings)).start()

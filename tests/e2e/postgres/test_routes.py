@@ -181,6 +181,14 @@ def send(make_broker):
     return send_as
 
 
+def test_a_document_needs_the_labels_of_a_queue_that_it_would_create(send):
+    document = idle_source(ORDERS | {"queue": "shop.billing"})
+    refused = send(granted(("shop.*", "produce")), "PUT", "/x", document)
+    assert refused.status_code == 403
+    assert 'manage on task "billing"' in refused.json()["detail"]
+    assert send(granted(("shop.billing", "produce")), "PUT", "/x", document).status_code == 200
+
+
 def test_a_document_needs_grants_on_all_of_its_queues(send):
     outbox = idle_source(ORDERS | {"outbox": True})
     two_queues = idle_source(ORDERS, {"table": "salaries", "queue": "salaries"})

@@ -348,7 +348,7 @@ def test_a_padded_client_can_be_neither_blocked_nor_minted(fleet):
 
 
 def test_the_console_is_no_way_around_grants_or_rules(proxy):
-    tenant, _ = proxy.provision("console", password=PASSWORD), proxy.provision("ops", password=PASSWORD)
+    tenant, ops = proxy.provision("console", password=PASSWORD), proxy.provision("ops", password=PASSWORD)
     admin = log_in(tenant)
     created = admin.post(KEYS, {"name": "fleet", "scopes": ["produce", "admin"], "grants": OWN_PARTITION}).json()
     assert created["grants"] == OWN_PARTITION
@@ -365,6 +365,10 @@ def test_the_console_is_no_way_around_grants_or_rules(proxy):
         assert statuses(admin, ADMIN_ROUTES) == edits
     set_rules(tenant, "user:admin@ops.example", [])
     assert statuses(log_in(tenant, "admin@ops.example"), MEMBER_ROUTES) == {200}
+    set_rules(ops, "user:admin@ops.example", [])
+    assert ops.post("/api/v1/access/check", {"subject": "user:admin@ops.example", "op": "read", "queue": "q"}).json()[
+        "allowed"
+    ]
 
     email, member = new_member(admin, "consumer")
     with long_poll(member) as poll:
