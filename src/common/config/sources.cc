@@ -81,10 +81,10 @@ Variables process_environment() {
 }
 
 Result<Variables> read_config_file(const std::string& path) {
-  const auto invalid = [&path](const YAML::Mark& mark, std::string_view what) {
-    return Error{Errc::invalid, fmt::format("{}, line {}: {}", path, mark.line + 1, what)};
-  };
   std::string text;
+  const auto invalid = [&](const YAML::Mark& mark, std::string_view what) {
+    return Error{Errc::invalid, fmt::format("{}, line {}: {}{}", path, mark.line + 1, what, yaml_hint(text))};
+  };
   if (const Status read = read_text_file(path, kConfigFileBytesMax, text); !read)
     return Error{Errc::invalid, fmt::format("the configuration file {} {}", path, read.error().what)};
   YAML::Node document;

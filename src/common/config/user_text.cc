@@ -14,6 +14,7 @@
 #include <boost/scope/unique_fd.hpp>
 #include <cerrno>
 #include <cstring>
+#include <ranges>
 #include <system_error>
 #include <utility>
 
@@ -198,6 +199,20 @@ Result<std::string_view> secret_in(std::string_view text) {
                                position == 0 ? "begins" : "ends", character)};
   }
   return text;
+}
+
+std::string yaml_hint(std::string_view text) {
+  std::size_t number = 0;
+  for (const auto part : std::views::split(text, '\n')) {
+    ++number;
+    const std::string_view whole(part.begin(), part.end());
+    const std::string_view line = whole.substr(std::min(whole.find_first_not_of(' '), whole.size()));
+    if (line.starts_with('\t')) return fmt::format(" (line {} is indented with a tab; use spaces)", number);
+    if (line.starts_with("```")) return fmt::format(" (line {} is a Markdown fence; remove it)", number);
+    if (line.starts_with("\u00a0") || line.find(":\u00a0") != line.npos)
+      return fmt::format(" (line {} has a no-break space; type a space in its place)", number);
+  }
+  return {};
 }
 
 }  // namespace queen::config

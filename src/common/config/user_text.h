@@ -41,4 +41,8 @@ Status read_text_file(const std::string& path, std::size_t bytes_max, std::strin
 // for TextDecoder; there is none, or it begins or ends with a character that an editor does not show.
 Result<std::string_view> secret_in(std::string_view text);
 
+// For YAML that does not parse: returns a likely cause that the parser does not name, such as
+// ` (line 3 is indented with a tab)`, or nothing.
+std::string yaml_hint(std::string_view text);
+
 }  // namespace queen::config

@@ -12,12 +12,13 @@ queen_add_module(cli_framework
   framework/progress.cc
   framework/running_members.cc
   framework/table.cc
+  framework/user_json.cc
   framework/values.cc
   framework/yaml.cc)
 target_compile_definitions(queen_cli_framework PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 target_link_libraries(queen_cli_framework
-  PUBLIC queen_json
-  PRIVATE queen_config queen_disk queen_http_client indicators::indicators yaml-cpp::yaml-cpp)
+  PUBLIC queen_config queen_json
+  PRIVATE queen_disk queen_http_client Boost::json indicators::indicators yaml-cpp::yaml-cpp)
 
 # The commands that read or write stored data.
 queen_add_module(cli
@@ -81,6 +82,7 @@ queen_add_module(cli_commands
   commands/messages.cc
   commands/mint_token.cc
   commands/push/batch.cc
+  commands/push/ids.cc
   commands/push/push.cc
   commands/push/pusher.cc
   commands/push/record.cc

@@ -91,7 +91,6 @@ def test_a_stream_keeps_the_order_of_each_partition_and_can_be_repeated(ctl, nod
     "line,options,reason",
     [
         (b"{oops", [], "not one JSON value"),
-        (b'"\xff"', [], "not UTF-8"),
         (b'{"k":[]}', ["--partition-key", "k"], "the field k"),
         (b'{"k":1}', ["--wrapped"], "--wrapped needs"),
         (b'{"data":1,"traceId":"x"}', ["--wrapped"], "the trace id"),
@@ -108,6 +107,11 @@ def test_a_bad_line_is_named_and_those_before_it_are_pushed(ctl, queue, line, op
     assert f"line 4: {reason}" in error
     assert "2 messages were acknowledged" in error
     assert len(ctl.lines("tail", queue)) == 2
+
+
+def test_the_lines_before_one_that_is_not_text_are_pushed(ctl, node, queue):
+    assert "stdin is not UTF-8 text at line 3" in ctl.error("push", queue, stdin=b'1\n2\n"\xff"\n4\n')
+    assert stored_payloads(node, queue, "Default") == [1, 2]
 
 
 def test_dry_run_and_empty_input_push_nothing(ctl, node, queue):
@@ -259,7 +263,7 @@ def test_bench_consumes_what_it_pushed_and_deletes_its_queue(ctl):
 
 def test_the_deepest_payload_can_be_read_copied_and_acknowledged(ctl, queue):
     deepest = "[" * 1024 + "]" * 1024
-    assert "line 2: not one JSON value of at most 1024 levels" in ctl.error(
+    assert "line 2: not one JSON value: it is nested more than 1024 levels deep" in ctl.error(
         "push", queue, stdin=f"{deepest}\n[{deepest}]\n"
     )
     ctl("push", queue + "-copy", "--wrapped", stdin=ctl("tail", queue).stdout)

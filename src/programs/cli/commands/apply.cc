@@ -9,6 +9,7 @@
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
+#include "cli/framework/user_json.h"
 #include "cli/framework/yaml.h"
 #include "json/writer.h"
 
@@ -22,36 +23,35 @@ struct Change {
   std::vector<Request> requests = {};
 };
 
-Status check_field_names(JsonView object, const std::vector<std::string_view>& known) {
-  for (const auto& [name, value] : object.fields())
-    if (std::ranges::find(known, name) == known.end())
-      return Error{Errc::invalid, fmt::format("unknown field {}; expected {}", name, fmt::join(known, ", "))};
-  return {};
-}
-
 Status check_options(std::string_view field, JsonView options, const std::vector<Option>& known) {
   if (!options.is_null() && options.kind() != JsonKind::object)
     return Error{Errc::invalid, fmt::format("{} must be a map", field)};
   std::vector<std::string_view> names;
   for (const Option& option : known) {
     const std::string_view name = names.emplace_back(option.field.substr(option.field.find('.') + 1));
-    const auto [kind, expected] = option.type == Type::text   ? std::pair(JsonKind::string, "a string")
-                                  : option.type == Type::flag ? std::pair(JsonKind::boolean, "true or false")
-                                  : option.type == Type::rate
-                                      ? std::pair(JsonKind::object, "a map of messages, seconds and burst")
-                                      : std::pair(JsonKind::number, "a number");
+    const auto [kind, expected] =
+        option.type == Type::text   ? std::pair(JsonKind::string, "a string")
+        : option.type == Type::flag ? std::pair(JsonKind::boolean, "true or false in lower case")
+        : option.type == Type::rate ? std::pair(JsonKind::object, "a map of messages, seconds and burst")
+                                    : std::pair(JsonKind::number, "a number");
     const JsonView value = options[name];
     if (!value.is_null() && value.kind() != kind)
-      return Error{Errc::invalid, fmt::format("{} must be {}", name, expected)};
+      return Error{Errc::invalid, fmt::format("{} must be {}, not {}", name, expected, value.json())};
     if (Status parts = check_field_names(value, {"messages", "seconds", "burst"}); !parts) return parts;
   }
   return check_field_names(options, names);
 }
 
 Status check_manifest(JsonView manifest) {
+  if (manifest.kind() != JsonKind::object)
+    return Error{Errc::invalid, "must be a map with kind and name; put a line with --- between manifests"};
+  constexpr std::array<std::string_view, 5> kRequired{"kind", "name", "queue", "from", "limits"};
+  if (Status spelled = check_spellings(manifest, kRequired); !spelled) return spelled;
+
   const std::string kind = manifest["kind"].text(), from = manifest["from"].text();
   if (kind != "Queue" && kind != "ConsumerGroup" && kind != "Connector")
-    return Error{Errc::invalid, "kind must be Queue, ConsumerGroup or Connector"};
+    return Error{Errc::invalid, fmt::format("kind must be Queue, ConsumerGroup or Connector, not {}",
+                                            manifest["kind"].json())};
   for (const std::string_view field : {"name", "queue"})
     if (manifest[field].kind() == JsonKind::array || manifest[field].kind() == JsonKind::object)
       return Error{Errc::invalid, fmt::format("{} must be a string", field)};

@@ -3,6 +3,7 @@
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
+#include "cli/framework/user_json.h"
 #include "json/writer.h"
 
 namespace queen::cli {
@@ -46,6 +47,17 @@ Outcome run_pop(Invocation& in) {
   return client ? acks.send(**client) : client.error();
 }
 
+Status check_ack_line(std::string_view line, JsonView message) {
+  if (message.is_null() && !is_json(line))
+    return Error{Errc::invalid, "not one JSON value: " + fault_of_json(line).what};
+  constexpr std::array<std::string_view, 5> kNames{"transactionId", "partitionId", "leaseId", "consumerGroup",
+                                                   "partition"};
+  if (Status spelled = check_spellings(message, kNames); !spelled) return spelled;
+  if (message["transactionId"].is_null() || message["partitionId"].is_null())
+    return Error{Errc::invalid, "not an object with transactionId and partitionId"};
+  return {};
+}
+
 // Returns the number of messages.
 Expected<std::size_t> ack_lines(Invocation& in, HttpClient& client, AckBatch& acks) {
   LineReader lines(in.text("batch").value_or("-"));
@@ -53,16 +65,14 @@ Expected<std::size_t> ack_lines(Invocation& in, HttpClient& client, AckBatch& ac
     const auto line = lines.next();
     if (!line) return line.error();
     const JsonView message = *line ? JsonView(**line) : JsonView();
-    const bool valid = !message["transactionId"].is_null() && !message["partitionId"].is_null();
+    const Status valid = *line ? check_ack_line(**line, message) : Status();
     const std::string group = in.text("cg").value_or(message["consumerGroup"].text());
-    if (!valid || group != acks.group || acks.count == kAcksPerRequest)
+    if (!*line || !valid || group != acks.group || acks.count == kAcksPerRequest)
       if (Outcome sent = acks.send(client); !sent.ok()) return sent;
     if (!*line) return total;
     if (!valid)
-      return Outcome(Exit::user,
-                     fmt::format("line {}: not an object with transactionId and partitionId; the {} "
-                                 "messages before it were acknowledged",
-                                 lines.line_number(), total));
+      return Outcome(Exit::user, fmt::format("line {}: {}; the {} messages before it were acknowledged",
+                                             lines.line_number(), valid.error().what, total));
     acks.group = group;
     acks.add(message);
   }
@@ -96,6 +106,8 @@ Outcome run_tx(Invocation& in) {
   const auto text = LineReader(in.text("file").value_or("-")).rest();
   if (!text) return text.error();
   const JsonView transaction(*text);
+  if (transaction.is_null() && !is_json(*text))
+    return {Exit::user, "the transaction is not one JSON object: " + fault_of_json(*text).what};
   if (transaction.kind() != JsonKind::object) return {Exit::user, "the transaction is not one JSON object"};
   if (in.flag("dry-run")) {
     in.out().record(transaction.json());

@@ -9,6 +9,7 @@
 #include <ranges>
 
 #include "cli/framework/input.h"
+#include "cli/framework/user_json.h"
 #include "cli/framework/yaml.h"
 #include "disk/disk.h"
 #include "json/writer.h"
@@ -18,17 +19,22 @@ namespace {
 
 Result<Contexts> contexts_from(JsonView file) {
   if (file.kind() != JsonKind::object) return Error{Errc::invalid, "expected current-context and contexts"};
+  if (Status known = check_field_names(file, {"current-context", "contexts"}); !known) return known.error();
+  if (!file["contexts"].is_null() && file["contexts"].kind() != JsonKind::array)
+    return Error{Errc::invalid, "contexts must be a list"};
+
+  std::vector<std::string_view> keys{"name"};
+  for (const ContextField& field : kContextFields) keys.push_back(field.key);
   Contexts contexts;
   contexts.current = file["current-context"].text();
   for (const JsonView entry : file["contexts"].elements()) {
-    ContextValues& values = contexts.by_name[entry["name"].text()];
-    for (const auto& [key, value] : entry.fields()) {
-      if (key == "name") continue;
-      if (std::ranges::find(kContextFields, key, &ContextField::key) == kContextFields.end())
-        return Error{Errc::invalid,
-                     fmt::format("context {} has the unknown field {}", entry["name"].text(), key)};
-      values[key] = value.text();
-    }
+    const std::string name = entry["name"].text();
+    const auto [context, is_new] = contexts.by_name.try_emplace(name);
+    if (!is_new) return Error{Errc::invalid, fmt::format("there are two contexts named {}", name)};
+    if (Status known = check_field_names(entry, keys); !known)
+      return Error{Errc::invalid, fmt::format("context {}: {}", name, known.error().what)};
+    for (const auto& [key, value] : entry.fields())
+      if (key != "name") context->second[key] = value.text();
   }
   return contexts;
 }
@@ -41,6 +47,7 @@ Expected<Contexts> Contexts::load(const std::string& path) {
   if (!text) return text.error();
   const auto documents = yaml_to_json(*text);
   if (documents && documents->empty()) return Contexts();
+  if (documents && documents->size() > 1) return Outcome(Exit::user, path + " must be one YAML document");
   auto contexts =
       documents ? contexts_from(JsonView(documents->front())) : Result<Contexts>(documents.error());
   if (!contexts) return Outcome(Exit::user, path + ": " + contexts.error().what);

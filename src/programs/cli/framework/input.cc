@@ -6,9 +6,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <system_error>
+#include <utility>
 
 #include "cli/framework/interrupt.h"
 
@@ -18,28 +19,42 @@ namespace {
 constexpr std::size_t kReadBytes = 256 << 10, kLineBytesMax = 64 << 20;
 constexpr int kTickMs = 100;
 
+std::string input_name(const std::string& path) {
+  return path == "-" ? "stdin" : path;
+}
+
 }  // namespace
 
 LineReader::LineReader(const std::string& path, Tick tick)
-    : name_(path == "-" ? "stdin" : path),
+    : name_(input_name(path)),
       tick_(std::move(tick)),
       fd_(path == "-" ? dup(STDIN_FILENO) : open(path.c_str(), O_RDONLY | O_CLOEXEC)),
       open_errno_(errno) {}
 
 Expected<std::optional<std::string_view>> LineReader::next() {
-  for (std::size_t searched = 0; begin_ < end_ || !at_end_;) {
-    const std::string_view unread(buffer_.data() + begin_, end_ - begin_);
+  auto line = take_line();
+  if (!line || !*line) return line;
+  if (const Status text = decoder_.check(**line, line_number_); !text) return text_failure(text.error());
+  return line;
+}
+
+Expected<std::optional<std::string_view>> LineReader::take_line() {
+  for (std::size_t searched = 0; begin_ < buffer_.size() || !at_end_;) {
+    const std::string_view unread = std::string_view(buffer_).substr(begin_);
     const std::size_t newline = unread.find('\n', searched);
     if (newline == std::string_view::npos && !at_end_) {
       searched = unread.size();
       if (Outcome filled = fill(); !filled.ok()) return filled;
       continue;
     }
+
     const std::string_view line = unread.substr(0, newline);
-    begin_ = std::min(begin_ + line.size() + 1, end_);
+    begin_ = std::min(begin_ + line.size() + 1, buffer_.size());
     searched = 0;
     ++line_number_;
-    if (line.find_first_not_of(" \t\r") != std::string_view::npos) return std::optional(line);
+    if (line.find_first_not_of(" \t") == std::string_view::npos) continue;
+    last_filled_line_ = line_number_;
+    return std::optional(line);
   }
   return std::optional<std::string_view>();
 }
@@ -47,7 +62,36 @@ Expected<std::optional<std::string_view>> LineReader::next() {
 Expected<std::string> LineReader::rest() {
   while (!at_end_)
     if (Outcome filled = fill(); !filled.ok()) return filled;
-  return buffer_.substr(begin_, end_ - begin_);
+  std::string text = buffer_.substr(begin_);
+  if (const Status valid = decodes_ ? decoder_.check(text, line_number_ + 1) : Status(); !valid)
+    return text_failure(valid.error());
+  return text;
+}
+
+Expected<std::string> LineReader::all_bytes() {
+  decodes_ = false;
+  return rest();
+}
+
+Expected<std::optional<std::uint64_t>> LineReader::lines_if_fewer_than(std::uint64_t lines) {
+  std::uint64_t found = line_number_;
+  for (std::size_t counted = 0;;) {
+    const std::string_view unread = std::string_view(buffer_).substr(begin_);
+    found += static_cast<std::uint64_t>(std::ranges::count(unread.substr(counted), '\n'));
+    counted = unread.size();
+    if (at_end_ && !unread.empty() && !unread.ends_with('\n')) ++found;
+
+    if (found >= lines || unread.size() > kLineBytesMax) return std::optional<std::uint64_t>();
+    if (at_end_) return std::optional(found);
+    if (Outcome filled = fill(); !filled.ok()) return filled;
+  }
+}
+
+std::uint64_t LineReader::skip_rest() {
+  tick_ = {};
+  if (!total_bytes()) at_end_ = true;
+  for (auto line = take_line(); line && *line;) line = take_line();
+  return last_filled_line_;
 }
 
 std::optional<std::uint64_t> LineReader::total_bytes() const {
@@ -58,28 +102,40 @@ std::optional<std::uint64_t> LineReader::total_bytes() const {
 
 Outcome LineReader::fill() {
   if (!fd_) return system_failure(open_errno_);
-  if (end_ - begin_ > kLineBytesMax)
+  buffer_.erase(0, std::exchange(begin_, 0));
+  if (buffer_.size() > kLineBytesMax)
     return {Exit::user, fmt::format("{}: the value at line {} exceeds 64 MiB", name_, line_number_ + 1)};
-  if (begin_ > 0) std::memmove(buffer_.data(), buffer_.data() + begin_, end_ - begin_);
-  end_ -= std::exchange(begin_, 0);
-  buffer_.resize(std::max(buffer_.size(), end_ + kReadBytes));
+
   pollfd input{.fd = fd_.get(), .events = POLLIN, .revents = 0};
   do {
     if (interrupted()) return Exit::interrupted;
     if (Outcome ticked = tick_ ? tick_() : Outcome(); !ticked.ok()) return ticked;
   } while (poll(&input, 1, kTickMs) <= 0);
-  const ssize_t count = read(fd_.get(), buffer_.data() + end_, kReadBytes);
+  bytes_.resize(kReadBytes);
+  const ssize_t count = read(fd_.get(), bytes_.data(), bytes_.size());
   if (count < 0) return errno == EINTR || errno == EAGAIN ? Outcome() : system_failure(errno);
-  at_end_ = count == 0;
-  end_ += static_cast<std::size_t>(count);
-  bytes_read_ += static_cast<std::size_t>(count);
-  return {};
+
+  const std::string_view bytes(bytes_.data(), static_cast<std::size_t>(count));
+  at_end_ = bytes.empty();
+  bytes_read_ += bytes.size();
+  if (!decodes_) {
+    buffer_ += bytes;
+    return {};
+  }
+  const Status decoded = decoder_.decode(bytes, at_end_, buffer_);
+  return decoded ? Outcome() : text_failure(decoded.error());
 }
 
 Expected<std::string> read_secret(const std::string& path) {
-  auto text = LineReader(path).rest();
-  if (text) text->erase(text->find_last_not_of("\r\n") + 1);
-  return text;
+  const auto text = LineReader(path).rest();
+  if (!text) return text.error();
+  const auto secret = config::secret_in(*text);
+  if (!secret) return Outcome(Exit::user, fmt::format("{} {}", input_name(path), secret.error().what));
+  return std::string(*secret);
+}
+
+Outcome LineReader::text_failure(const Error& error) const {
+  return {Exit::user, fmt::format("{} {}", name_, error.what)};
 }
 
 Outcome LineReader::system_failure(int number) const {

@@ -6,10 +6,12 @@
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <set>
 #include <sstream>
 #include <utility>
 
 #include "cli/framework/output.h"
+#include "config/user_text.h"
 #include "json/writer.h"
 
 namespace queen::cli {
@@ -82,11 +84,26 @@ std::vector<YAML::Node> load_documents(const std::string& yaml) {
   return YAML::LoadAll(yaml);
 }
 
-// Returns false if a limit is exceeded.
+// yaml-cpp keeps every copy of a repeated key, which YAML forbids. Throws YAML::Exception.
+void check_keys(const YAML::Node& map, int depth) {
+  std::set<std::string> seen;
+  for (const auto& field : map) {
+    const YAML::Node& key = field.first;
+    if (key.IsMap() || key.IsSequence())
+      throw YAML::ParserException(key.Mark(), "a key must be a name; quote a value that starts with {{");
+    if (!seen.insert(key.Scalar()).second)
+      throw YAML::ParserException(
+          key.Mark(), fmt::format("{} is set twice; keep one{}", key.Scalar(),
+                                  depth == 0 ? ", or put a line with --- between two documents" : ""));
+  }
+}
+
+// Returns false if a limit is exceeded. Throws YAML::Exception.
 bool write_node(JsonWriter& out, const YAML::Node& node, int depth, std::size_t& bytes) {
   bytes += 1 + node.Scalar().size();
   if (depth > kYamlDepthMax || bytes > kYamlBytesMax) return false;
   if (node.IsMap()) {
+    check_keys(node, depth);
     out.open('{');
     for (const auto& field : node) {
       bytes += field.first.Scalar().size();
@@ -129,7 +146,8 @@ Result<std::vector<std::string>> yaml_to_json(const std::string& yaml) {
         return Error{Errc::invalid, "more than 64 levels or 16 MiB once the aliases are expanded"};
     }
   } catch (const YAML::Exception& error) {
-    return Error{Errc::invalid, fmt::format("line {}: {}", error.mark.line + 1, error.msg)};
+    return Error{Errc::invalid,
+                 fmt::format("line {}: {}{}", error.mark.line + 1, error.msg, config::yaml_hint(yaml))};
   }
   return documents;
 }

@@ -3,6 +3,7 @@
 #include "base/quoting.h"
 #include "base/time_units.h"
 #include "cli/commands/groups.h"
+#include "cli/commands/push/ids.h"
 #include "cli/commands/push/pusher.h"
 #include "cli/commands/push/record.h"
 #include "cli/framework/input.h"
@@ -15,13 +16,22 @@ namespace {
 
 constexpr std::int64_t kLingerUs = 200 * kMsUs;  // how long a message from a slow producer waits for others
 
-RecordOptions record_options(const Invocation& in) {
+bool is_stream(const Invocation& in) {
+  return !in.has("data") && !in.flag("binary");
+}
+
+StreamId stream_id_of(const Invocation& in) {
+  const std::string text = in.text("transaction-id").value_or(random_prefix());
+  return is_stream(in) ? StreamId::parse(text) : StreamId{text};
+}
+
+RecordOptions record_options(const Invocation& in, const StreamId& id) {
   return {.queue = in.text("QUEUE").value_or(""),
           .partition = in.text("partition").value_or(""),
           .trace_id = in.text("trace-id").value_or(""),
           .partition_key = in.text("partition-key").value_or(""),
-          .transaction_id = in.text("transaction-id").value_or(fmt::format("{:016x}", SystemRandom().next())),
-          .numbered = !in.has("data") && !in.flag("binary"),
+          .transaction_id = id.prefix,
+          .numbered = is_stream(in),
           .wrapped = in.flag("wrapped")};
 }
 
@@ -42,7 +52,7 @@ Expected<std::string> content_options(const Invocation& in) {
   if (in.flag("binary")) {
     if (in.has("data") || in.has("partition-key"))
       return Outcome(Exit::user, "--binary excludes --data and --partition-key");
-    const auto value = LineReader(in.text("file").value_or("-")).rest();
+    const auto value = LineReader(in.text("file").value_or("-")).all_bytes();
     if (!value) return value.error();
     out.name("payloadBase64").text(base64(*value));
   }
@@ -57,19 +67,19 @@ Expected<std::string> content_options(const Invocation& in) {
 // Reads the input into a Pusher, or with --dry-run only checks it.
 class PushRun {
  public:
-  PushRun(Invocation& in, PushSettings settings, RecordOptions options)
-      : in_(in), pusher_(std::move(settings)), parser_(std::move(options)) {}
+  PushRun(Invocation& in, PushSettings settings, RecordOptions options, StreamId id)
+      : in_(in), pusher_(std::move(settings)), parser_(std::move(options)), id_(std::move(id)) {}
 
   // The messages before a bad line are pushed, so that the user knows where to continue.
   Outcome run() {
     const std::optional<std::string> data = in_.flag("binary") ? "null" : in_.text("data");
-    const Outcome read = data ? add(*data, 1) : add_lines();
-    const Outcome sent = pusher_.finish();
-    return sent.ok() ? read : sent;
+    return data ? finish(add(*data, 1)) : push_lines();
   }
 
   PushCounts counts() const { return pusher_.counts(); }
   std::uint64_t valid() const { return valid_; }
+  // After a failure, the id with which to continue.
+  const StreamId& id() const { return id_; }
 
  private:
   Outcome add(std::string_view text, std::uint64_t line) {
@@ -79,12 +89,40 @@ class PushRun {
     return dry_run_ ? Outcome() : pusher_.add(*message);
   }
 
-  Outcome add_lines() {
+  Outcome finish(const Outcome& read) {
+    const Outcome sent = pusher_.finish();
+    return sent.ok() ? read : sent;
+  }
+
+  Outcome push_lines() {
     Progress progress(in_.out(), "push", Unit::bytes);
     LineReader lines(in_.text("file").value_or("-"), [&] {
       progress.update(lines.bytes_read(), lines.total_bytes());
       return flush_if_due();
     });
+    const auto too_few = lines.lines_if_fewer_than(id_.lines_min);
+    if (!too_few) return too_few.error();
+    if (*too_few)
+      return {Exit::user, too_short(**too_few) +
+                              ". Give the whole input, with a bad line corrected or left empty, or push the "
+                              "lines that are not stored without --transaction-id"};
+
+    Outcome outcome = finish(add_lines(lines));
+    if (!outcome.ok() && valid_ > 0 && !dry_run_) id_.lines_min = std::max(id_.lines_min, lines.skip_rest());
+
+    // The input was too large to count in advance.
+    if (outcome.ok() && lines.line_number() < id_.lines_min && counts().duplicate > 0)
+      return {Exit::user, fmt::format("{}, so the {} that counted as duplicates may not be stored",
+                                      too_short(lines.line_number()), counts().duplicate)};
+    return outcome;
+  }
+
+  std::string too_short(std::uint64_t lines) const {
+    return fmt::format("--transaction-id {} continues an input of at least {} lines, but this one has {}",
+                       quote_shell(id_.str()), id_.lines_min, lines);
+  }
+
+  Outcome add_lines(LineReader& lines) {
     while (true) {
       const auto line = lines.next();
       if (!line) return line.error();
@@ -103,19 +141,20 @@ class PushRun {
   Invocation& in_;
   Pusher pusher_;
   RecordParser parser_;
+  StreamId id_;
   const bool dry_run_ = in_.flag("dry-run");
   std::uint64_t valid_ = 0;
   SystemClock clock_;
   std::int64_t flush_at_us_ = clock_.mono_us() + kLingerUs;
 };
 
-std::string how_to_continue(const PushSettings& settings, const RecordOptions& options) {
+std::string how_to_continue(const PushSettings& settings, const StreamId& id) {
   if (const auto window = dedup_window_of(settings.endpoint, settings.queue, Retry::never);
       window && *window == 0)
     return "The queue does not deduplicate, so check what it has stored before you push more";
-  return "To continue without duplicates, repeat the command within the queue's dedupWindowSeconds with "
-         "--transaction-id " +
-         quote_shell(options.transaction_id);
+  return "To continue without duplicates, repeat the command on the whole input, within the queue's "
+         "dedupWindowSeconds, with --transaction-id " +
+         quote_shell(id.str());
 }
 
 Outcome run_push(Invocation& in) {
@@ -128,12 +167,13 @@ Outcome run_push(Invocation& in) {
   if (!settings) return settings.error();
   auto content = content_options(in);
   if (!content) return content.error();
-  RecordOptions options = record_options(in);
+  const StreamId id = stream_id_of(in);
+  RecordOptions options = record_options(in, id);
   options.content_fields = *std::move(content);
   if (options.wrapped || !options.trace_id.empty() || !options.content_fields.empty())
     settings->encoding = PushEncoding::json;
   catch_interrupts();
-  PushRun push(in, *settings, options);
+  PushRun push(in, *settings, options, id);
   Outcome outcome = push.run();
   if (in.flag("dry-run")) {
     if (outcome.ok())
@@ -142,10 +182,13 @@ Outcome run_push(Invocation& in) {
     return outcome;
   }
   const auto [queued, duplicate] = push.counts();
-  if (!outcome.ok())
-    return {outcome.exit, fmt::format("{}. {} messages were acknowledged. {}",
-                                      outcome.message.empty() ? "interrupted" : outcome.message,
-                                      queued + duplicate, how_to_continue(*settings, options))};
+  if (!outcome.ok()) {
+    const std::string cause = outcome.message.empty() ? "interrupted" : outcome.message;
+    if (push.valid() == 0) return {outcome.exit, cause + ". Nothing was pushed"};
+    return {outcome.exit, fmt::format("{}. {} messages were acknowledged. {}", cause, queued + duplicate,
+                                      how_to_continue(*settings, push.id()))};
+  }
+
   JsonObject json;
   json.text("queue", queue).add("queued", queued).add("duplicate", duplicate);
   in.out().result(json.text("transactionId", options.transaction_id).str(),
@@ -184,11 +227,12 @@ Command push_command() {
                    "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
       .run = run_push,
       .details =
-          "Each partition keeps the order of the input. A message's transaction id is a prefix and its "
-          "line number,\n"
-          "so a request that is repeated within the queue's dedupWindowSeconds stores nothing twice. A "
-          "bad line\n"
-          "ends the command after the lines before it have been pushed."};
+          "Each partition keeps the order of the input. A message's transaction id comes from a prefix, the "
+          "first line\n"
+          "and its own line number, so an input that is pushed again with that prefix within the queue's\n"
+          "dedupWindowSeconds stores nothing twice. A bad line ends the command after the lines before it "
+          "have been\n"
+          "pushed, and the error says how to continue."};
 }
 
 }  // namespace queen::cli

@@ -2,14 +2,36 @@
 
 #include <fmt/compile.h>
 
+#include <array>
+
 #include "base/ids.h"
 #include "base/text.h"
-#include "cli/framework/json_view.h"
+#include "cli/commands/push/ids.h"
+#include "cli/framework/user_json.h"
 #include "request/names.h"
 #include "wire/client_forms.h"
 #include "wire/content.h"
 
 namespace queen::cli {
+namespace {
+
+// The fields of a wrapped line that are used, and then those that tail and pop print and that are not.
+constexpr auto kWrappedFields = std::to_array<std::string_view>(
+    {"data", "payload", "payloadBase64", "partition", "transactionId", "traceId", "key", "keyBase64",
+     "headers", "headerList", "timestamp", "queue", "offset", "createdAt", "partitionId", "leaseId",
+     "consumerGroup"});
+
+Error not_json(std::string_view text, bool is_line) {
+  const JsonFault fault = fault_of_json(text);
+  std::string what = "not one JSON value: " + fault.what;
+  if (is_line && fault.is_incomplete)
+    what += trim(text).starts_with('[')
+                ? ". Each line must be a whole payload; `jq -c '.[]'` writes the elements of an array so"
+                : ". Each line must be a whole payload; `jq -c .` writes indented JSON so";
+  return Error{Errc::invalid, what};
+}
+
+}  // namespace
 
 Result<std::string> checked_content_fields(std::string_view object, std::string_view payload) {
   wire::ContentInput input;
@@ -25,7 +47,8 @@ Result<std::string> checked_content_fields(std::string_view object, std::string_
 }
 
 Result<PushMessage> RecordParser::parse(std::string_view text, std::uint64_t line) {
-  transaction_id_ = options_.transaction_id;
+  if (options_.numbered && stem_.empty()) stem_ = stem_of_ids(options_.transaction_id, text);
+  transaction_id_ = options_.numbered ? stem_ : options_.transaction_id;
   if (options_.numbered) fmt::format_to(std::back_inserter(transaction_id_), FMT_COMPILE("-{}"), line);
   PushMessage message{options_.partition,     transaction_id_, text, options_.trace_id, line,
                       options_.content_fields};
@@ -39,8 +62,7 @@ Status RecordParser::fill(std::string_view text, PushMessage& message) {
   if (options_.wrapped)
     if (Status unwrapped = unwrap(text, message); !unwrapped) return unwrapped;
   const auto payload = JsonView::of_payload(message.payload);
-  if (!payload)
-    return Error{Errc::invalid, fmt::format("not one JSON value of at most {} levels", kNestingMax)};
+  if (!payload) return not_json(message.payload, options_.numbered);
   if (!options_.partition_key.empty()) {
     const JsonView key = (*payload)[options_.partition_key];
     if (key.kind() != JsonKind::string && key.kind() != JsonKind::number)
@@ -62,8 +84,16 @@ Status RecordParser::fill(std::string_view text, PushMessage& message) {
 
 Status RecordParser::unwrap(std::string_view text, PushMessage& message) {
   message.payload = {};
-  for (const auto& [name, value] : JsonView(text).fields()) {
-    if (name == "data" || name == "payload") message.payload = value.json();
+  const JsonView line(text);
+  if (line.is_null() && !is_json(text)) return not_json(text, options_.numbered);
+
+  bool has_payload = false;
+  for (const auto& [name, value] : line.fields()) {
+    if (Status spelled = check_spelling(name, kWrappedFields); !spelled) return spelled;
+    if (name == "data" || name == "payload") {
+      if (std::exchange(has_payload, true)) return Error{Errc::invalid, "give data or payload only once"};
+      message.payload = value.json();
+    }
     if (name == "payloadBase64" && !value.is_null() && message.payload.empty()) message.payload = "null";
     if (value.is_null() || value.json() == R"("")") continue;
     if (name == "partition") message.partition = partition_ = value.text();
