@@ -31,10 +31,10 @@ def test_configure(api):
         with_options(**everything),
         with_options(maxSize=5, maxQueueSize=6, minPopWaitTime=90_000),
         with_options(**dict.fromkeys(everything)),
-        with_options(minPopWaitTime=-1, dlqAfterMaxRetries=False, unknown={}),
+        with_options(minPopWaitTime=0, dlqAfterMaxRetries=False, unknown={}),
         {"queue": "q", "namespace": "outer", "task": "t", "mode": "replace", "options": {"namespace": "inner"}},
         {"queue": "q", "leaseTime": 9, "namespace": "", "task": None, "mode": None, "options": None, "leasTime": 1},
-        {"queue": "q", "mode": "merge", "leaseTime": "x", "options": {"task": ""}},
+        {"queue": "q", "mode": "merge", "leaseTime": "x", "options": {"task": "", "leaseTime": 30}},
         with_options(**{f"x{n}": n for n in range(40)}),
     )
     api.post_each(

@@ -86,7 +86,9 @@ def test_results(api):
         "none",
         "q?limit=2",
         "q?limit=0",
-        "q?after=in%2F2&limit=many&prefix=a",
+        "q?after=in%2F2",
+        "q?limit=many",
+        "q?prefix=a",
         "q?mode=count&prefix=in%2F",
     ):
         api.get(f"{TIMERS}/{path}")
