@@ -153,6 +153,10 @@ class NamedRequests(Schemas):
             },
             switches=self.thorough,
         )
+        if operation["operationId"] == "listTimers":  # only a count has a prefix
+            counts = [one | {"mode": "count"} for one in parameters if "prefix" in one]
+            parameters = distinct({name: one[name] for name in one if name != "prefix"} for one in parameters) + counts
+
         bodies = []
         for media_type, media in operation.get("requestBody", {}).get("content", {}).items():
             if media_type == "application/json":
