@@ -201,6 +201,12 @@ std::string_view Reader::secret(const char* name, const char* help, Setting::Typ
   known_names_.insert(known_names_.end(), {name, file_variable});
   settings_.push_back({name, section_, help, type, "text", "", masked(value), given.origin, enabled_});
   settings_.back().common = std::exchange(next_is_common_, false);
+  if (const auto found = sources_.file.find(name);
+      type == Setting::Type::key && found != sources_.file.end() && !is_blank(found->second))
+    unsafe(settings_.back(),
+           fmt::format("is in the configuration file, from which a core dump could reveal it: "
+                       "put it into a file of its own, and set {}",
+                       file_variable));
   return enabled_ ? value : "";
 }
 
@@ -266,11 +272,12 @@ bool Reader::is_known(std::string_view name) const {
 }
 
 std::string Reader::nearest_name(const std::string& name) const {
+  if (const auto intended = intended_name(name, known_names_)) return std::string(*intended);
+
   // A variable of the tests is never suggested for a setting.
   const auto distance = [&name](const std::string& known) {
-    return std::tuple(is_for_tests(known) != is_for_tests(name), !is_same_name(name, known),
-                      !is_similar_name(name, known), edit_distance(lower_ascii(name), lower_ascii(known)),
-                      !known.starts_with(name));
+    return std::tuple(is_for_tests(known) != is_for_tests(name),
+                      edit_distance(lower_ascii(name), lower_ascii(known)), !known.starts_with(name));
   };
   return std::ranges::min(known_names_, {}, distance);
 }

@@ -20,6 +20,7 @@ install(TARGETS queen)
 if(BUILD_TESTING)
   queen_add_unit_tests(app
     tests/boot_remedy_test.cc
+    tests/every_setting_test.cc
     tests/group_settings_test.cc
     tests/heap_trimmer_test.cc
     tests/memory_limit_test.cc

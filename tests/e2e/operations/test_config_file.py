@@ -14,7 +14,7 @@ SECRET = "hunter2-do-not-show-hunter2-do-not-show"
 @pytest.fixture
 def check(work):
     def run(text, *options, **environment):
-        (work / "queen.yaml").write_text(text)
+        (work / "queen.yaml").write_bytes(text.encode() if isinstance(text, str) else text)
         result = subprocess.run(
             [BINARY, "--check-config", "--config", work / "queen.yaml", "--data-dir", work / "data", *options],
             env=environment,
@@ -76,7 +76,6 @@ def test_secrets_are_masked(check, work):
         JWT_ENABLED: true
         JWT_SECRET_FILE: {work}/secret
         JWT_JWKS_URL: https://user:{SECRET}@unused.example
-        QUEEN_ENCRYPTION_KEY: {key}
         QUEEN_S3_EMBEDDED: true
         QUEEN_S3_QUEUES: "*"
         QUEEN_S3_ENDPOINT: http://127.0.0.1:9
@@ -85,20 +84,69 @@ def test_secrets_are_masked(check, work):
         QUEEN_S3_ACCESS_KEY: {SECRET}
         """,
         QUEEN_S3_SECRET_KEY=SECRET,
+        QUEEN_ENCRYPTION_KEY=key,
     )
     assert f"JWT_SECRET=<set:{len(SECRET)} chars>  # file" in result.stdout
     assert key not in result.stdout
 
 
-def test_unknown_and_ignored_names_only_warn(check):
+@pytest.mark.parametrize(
+    "text,environment,error",
+    [
+        (f"jwt_enabled: true\njwt_secret: {SECRET}", {}, "the nearest name is JWT_ENABLED"),
+        ("QUEEN_WORKERS: 4", {}, "QUEEN_WORKERS in the configuration file is not a setting"),
+        ("", {"JWT_AUDIANCE": "queen"}, "JWT_AUDIANCE is not a setting; write JWT_AUDIENCE"),
+        ("", {"jwt_enabled": "true"}, "write JWT_ENABLED"),
+        ("", {"QUEEN_JWT_ENABLED": "true"}, "write JWT_ENABLED"),
+    ],
+)
+def test_a_misspelled_setting_or_an_unknown_key_is_refused(check, text, environment, error):
+    result = check(text, **environment)
+    assert result.returncode == 1
+    assert error in result.stderr
+
+
+def test_the_variables_of_kubernetes_services_are_not_settings(check):
+    links = {}
+    for service, port in [("QUEEN", 6632), ("QUEEN_KAFKA", 9092), ("QUEEN_PROXY", 80)]:
+        links |= {
+            f"{service}_SERVICE_HOST": "10.0.0.7",
+            f"{service}_SERVICE_PORT": str(port),
+            f"{service}_PORT": f"tcp://10.0.0.7:{port}",
+            f"{service}_PORT_{port}_TCP": f"tcp://10.0.0.7:{port}",
+            f"{service}_PORT_{port}_TCP_PORT": str(port),
+        }
+    result = check("", "--kafka", **links)
+    assert result.stderr == ""
+    assert "QUEEN_KAFKA_PORT=9092" in result.stdout.splitlines()
+
+
+def test_the_variables_of_other_programs_do_not_stop_a_node(check):
+    of_queenctl = {"QUEEN_SERVER", "QUEEN_TOKEN", "QUEEN_TENANT", "QUEEN_CA_FILE", "QUEEN_CONFIG"}
+    others = {"QUEEN_URL", "QUEEN_PORT", "JWT_SECRET_KEY", "LOGLEVEL", "port"}
+    assert check("", **dict.fromkeys(of_queenctl | others, "1")).returncode == 0
+
+
+def test_unknown_and_ignored_variables_only_warn(check):
     result = check(
-        "port: 1", QUEEN_S3_EMBEDDED="true", QUEEN_S3_LISTEN="a:1", QUEEN_S3_LOG_FORMAT="json", QUEEN_PROXY_PORT="1"
+        "",
+        QUEEN_RAFT_DIRECTORY="a",
+        QUEEN_S3_EMBEDDED="true",
+        QUEEN_S3_LISTEN="a:1",
+        QUEEN_S3_LOG_FORMAT="json",
+        QUEEN_PROXY_PORT="1",
     )
     assert result.returncode == 0
-    assert "port: no such setting; the nearest name is PORT" in result.stderr
+    assert "QUEEN_RAFT_DIRECTORY: no such setting; the nearest name is" in result.stderr
     assert {"QUEEN_S3_LISTEN, QUEEN_S3_LOG_FORMAT", "QUEEN_PROXY_PORT"} <= set(
         re.findall(r"warning: ([^:]+)", result.stderr)
     )
+
+
+@pytest.mark.parametrize("encoding,newline", [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("utf-8", "\r")])
+def test_the_file_is_decoded(check, encoding, newline):
+    result = check(f"# The cell{newline}QUEEN_CELL_ID: Tromsø{newline}".encode(encoding))
+    assert "QUEEN_CELL_ID=Tromsø  # file" in result.stdout.splitlines()
 
 
 def test_a_file_may_be_empty_but_not_missing(check, work):
@@ -124,6 +172,8 @@ def test_a_file_may_be_empty_but_not_missing(check, work):
         (r'QUEEN_RAFT_DIR: "a\0b"', "invalid YAML"),
         (r'PORT: "1\n2"', "PORT=1 2"),
         (",", "line 1"),
+        (f"QUEEN_ENCRYPTION_KEY: {'5ec4' * 16}", "set QUEEN_ENCRYPTION_KEY_FILE"),
+        ("PORT: 1\nQUEEN_CELL_ID: Tromsø".encode("cp1252"), "is not UTF-8 text at line 2"),
     ],
 )
 def test_an_invalid_file_is_refused_in_one_line(check, text, error):

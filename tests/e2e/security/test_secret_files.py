@@ -86,5 +86,22 @@ def test_a_tls_setting_is_a_path_and_has_no_file_form(make_broker, name):
     assert f"set {name} instead" in boot_error(make_broker("file", **{f"{name}_FILE": SECRET}))
 
 
-def test_an_unknown_jwt_variable_is_reported(make_broker):
-    assert "the nearest name is JWT_AUDIENCE" in make_broker(JWT_AUDIENCES="queen").start().log()
+@pytest.mark.parametrize(
+    "content",
+    [SECRET.encode("utf-8-sig"), f"{SECRET}\r\n".encode("utf-16"), f"{SECRET}\n\n".encode()],
+    ids=["byte order mark", "utf-16", "blank line"],
+)
+def test_a_secret_is_the_text_of_its_file(make_broker, work, content):
+    (work / "secret").write_bytes(content)
+    broker = make_broker(JWT_ENABLED="true", JWT_SECRET_FILE=str(work / "secret")).start()
+    assert broker.session.get(broker.url("/api/v1/status"), headers=bearer(token(role="admin"))).status_code == 200
+
+
+@pytest.mark.parametrize(
+    "content,cause",
+    [(f"{SECRET} \r\n".encode(), "ends with a space"), (SECRET.encode("utf-16-le"), "is not UTF-8 text")],
+    ids=["space", "utf-16 without a mark"],
+)
+def test_a_secret_that_is_ambiguous_stops_the_boot(make_broker, work, content, cause):
+    (work / "secret").write_bytes(content)
+    assert cause in boot_error(make_broker(JWT_ENABLED="true", JWT_SECRET_FILE=str(work / "secret")))

@@ -105,7 +105,7 @@ TEST(Reader, ExplainsARetiredNameAndNeverSuggestsIt) {
 }
 
 TEST(Reader, ShowsAVariableOfTheTestsOnlyIfItIsSet) {
-  Reader in({.environment = {{"QUEEN_TEST_GIVEN", "a"}, {"QUEEN_BEST_UNSET", "b"}}});
+  Reader in({.environment = {{"QUEEN_TEST_GIVEN", "a"}, {"QUEEN_BEST_UNSEEN", "b"}}});
   in.section("Example");
   in.text("QUEEN_NAME", "A name.");
   in.text("QUEEN_TEST_GIVEN", "A fault.");
