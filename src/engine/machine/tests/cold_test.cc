@@ -116,19 +116,11 @@ class ColdNode : public Node {
         {cold_read.pid, cold_read.from, whole ? cold_read.to : std::min(cold_read.to, next - 1)});
   }
   void look_back(const AckCommand& ack, AckOutcome& out) {
-    for (const auto& back : out.look_back) {
+    for (auto& back : out.look_back) {
       ++looked_back;
       ColdData cold_data;
       read_appends(back.range, cold_data);
-      for (const auto& [key, append] : cold_data.appends)
-        for (std::size_t i = 0; i * 16 < append.hashes.size(); ++i)
-          for (const std::size_t item : back.items) {
-            const std::int64_t offset = key.base + static_cast<std::int64_t>(i);
-            if (offset < back.range.from || offset > back.range.to) continue;
-            if (BytesView(append.hashes).substr(i * 16, 16) != ack.items[item].hash.view()) continue;
-            out.items[item].success = out.items[item].noop = true;
-            out.items[item].error.clear();
-          }
+      resolve_duplicate_acks(ack, back.range, cold_data, back.items, out);
     }
   }
 };
