@@ -51,6 +51,8 @@ Task<bool> cancel_timer(Turn turn, std::string id) {
 }
 
 Task<void> schedule_timer(Turn turn) {
+  // If the name becomes that of a topic with fewer partitions, a timer of a missing one fires into another.
+  if (turn.stage.plan.has(Theme::names)) turn.where.partition = "0";
   const std::string id = new_records(turn, RecordKind::timer, 1).front();
   machine::TimersCommand body;
   machine::TimerOp& timer = body.ops.emplace_back();
