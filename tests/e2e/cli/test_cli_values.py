@@ -149,7 +149,7 @@ def test_a_lower_limit_says_what_it_removes_and_asks(ctl, node, queue):
         ("--max-dead-letters", "1", "2 of 3 dead letters"),
     ]:
         shown = ctl.on_terminal("queue", "configure", queue, flag, value, typed="n\n", status=1)
-        assert f"{flag} {value} removes {amount} now. Configure {queue}? [y/N]" in shown
+        assert f" of {value} removes {amount} now. Change its options? [y/N]" in shown
     assert options_of(node, queue) == before
 
 
@@ -165,6 +165,19 @@ def test_no_question_is_asked_with_yes_or_if_nothing_can_go(ctl, node, queue):
     assert not asks("--retention", "7d", "--yes")
     assert not asks("--retention", "1d", "--retention-enabled=false")
     assert asks("--retention-enabled")
+
+
+def test_a_manifest_with_a_lower_limit_says_what_it_removes_and_asks(ctl, node, queue, tmp_path):
+    push_numbered(node, queue, 5)
+    manifest = tmp_path / "queue.yaml"
+    manifest.write_text(f"kind: Queue\nname: {queue}\noptions: {{retentionMessages: 2, maxDeadLetters: null}}\n")
+    apply, amount = ("apply", "--file", str(manifest)), "retentionMessages of 2 removes 3 of 5 messages now"
+
+    assert amount in ctl.on_terminal(*apply, "--dry-run")
+    assert f"{amount}. Change its options? [y/N]" in ctl.on_terminal(*apply, typed="n\n", status=1)
+    assert not options_of(node, queue)["retentionMessages"]
+    assert amount in ctl(*apply).stderr
+    assert options_of(node, queue)["retentionMessages"] == 2
 
 
 @pytest.fixture

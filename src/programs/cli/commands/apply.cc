@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <cmath>
 
+#include "cli/commands/configure.h"
 #include "cli/commands/connector/document.h"
 #include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
@@ -229,7 +230,12 @@ Expected<Change> plan_manifest(Invocation& in, JsonView manifest) {
 
 Expected<Change> apply_manifest(Invocation& in, JsonView manifest) {
   auto change = plan_manifest(in, manifest);
+  if (change && !change->requests.empty() && manifest["kind"].text() == "Queue")
+    if (Outcome confirmed = confirm_retention(in, manifest["name"].text(), manifest["options"]);
+        !confirmed.ok())
+      return confirmed;
   if (!change || in.flag("dry-run")) return change;
+
   for (const Request& request : change->requests) {
     const auto body = in.call(request);
     if (!body) return body.error();
@@ -296,28 +302,31 @@ Outcome run_apply(Invocation& in) {
 }  // namespace
 
 Command apply_command() {
-  return {.name = "apply",
-          .summary = "Create and update queues, consumer groups and connectors from YAML",
-          .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
-                      {"--dry-run", Type::flag, "Show the changes and make none"}},
-          .examples = {"queenctl apply --file queues.yaml --dry-run",
-                       "echo '{kind: Queue, name: orders, options: {leaseTime: 30}}' | queenctl apply -f -",
-                       "echo '{kind: ConsumerGroup, name: billing, queue: orders, from: beginning}' | "
-                       "queenctl apply -f -"},
-          .run = run_apply,
-          .details =
-              "A Queue has name and options, with the names and units of the API; options that it "
-              "omits keep their\n"
-              "values. A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
-              "that exists is\n"
-              "never moved, and creating one also creates the partition Default. A limit of null is "
-              "inherited.\n"
-              "A Connector has name, connection, and source or sink, as in the API. Its connection can have "
-              "passwordEnv or\n"
-              "passwordFile in place of password. Settings that it omits get their defaults, but enabled and "
-              "the password\n"
-              "keep their values. What its database lacks is a warning.\n"
-              "Nothing is deleted. The status is 4 if nothing differs."};
+  return {
+      .name = "apply",
+      .summary = "Create and update queues, consumer groups and connectors from YAML",
+      .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
+                  {"--dry-run", Type::flag, "Show the changes and make none"},
+                  kYesOption},
+      .examples = {"queenctl apply --file queues.yaml --dry-run",
+                   "echo '{kind: Queue, name: orders, options: {leaseTime: 30}}' | queenctl apply -f -",
+                   "echo '{kind: ConsumerGroup, name: billing, queue: orders, from: beginning}' | "
+                   "queenctl apply -f -"},
+      .run = run_apply,
+      .details =
+          "A Queue has name and options, with the names and units of the API; options that it "
+          "omits keep their\n"
+          "values. A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
+          "that exists is\n"
+          "never moved, and creating one also creates the partition Default. A limit of null is "
+          "inherited.\n"
+          "A Connector has name, connection, and source or sink, as in the API. Its connection can have "
+          "passwordEnv or\n"
+          "passwordFile in place of password. Settings that it omits get their defaults, but enabled and "
+          "the password\n"
+          "keep their values. What its database lacks is a warning.\n"
+          "No queue, group or connector is deleted. A lower retention is confirmed as by `queue configure`.\n"
+          "The status is 4 if nothing differs."};
 }
 
 }  // namespace queen::cli

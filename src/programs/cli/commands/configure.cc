@@ -1,4 +1,6 @@
 // `queenctl queue configure`.
+#include "cli/commands/configure.h"
+
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
@@ -7,97 +9,116 @@
 #include "base/invariant.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
-#include "cli/framework/json_view.h"
 #include "cli/framework/values.h"
 
 namespace queen::cli {
 namespace {
 
-// The flags of the options that remove stored messages or dead letters.
-constexpr std::array<std::string_view, 8> kRemovingFlags = {
-    "retention-enabled",  "retention",       "completed-retention",   "max-wait-time",
-    "retention-messages", "retention-bytes", "dead-letter-retention", "max-dead-letters"};
+constexpr std::array<std::string_view, 8> kRemovingOptions = {
+    "retentionEnabled",  "retentionSeconds", "completedRetentionSeconds",  "maxWaitTimeSeconds",
+    "retentionMessages", "retentionBytes",   "deadLetterRetentionSeconds", "maxDeadLetters"};
 
-std::string_view api_name_of(const Option& option) {
-  return option.field.substr(option.field.find('.') + 1);
-}
-
-// These two ages have no effect without retentionEnabled, which nobody who gives one intends.
+// These two ages have no effect without retentionEnabled, which nobody who gives one as a flag intends.
 bool implies_retention_enabled(const Invocation& in) {
   return !in.has("retention-enabled") &&
          (in.integer("retention") > 0 || in.integer("completed-retention") > 0);
 }
 
-// Returns the request that counts what the flags would remove, or nullopt if they can remove nothing.
-std::optional<Request> retention_preview_request(const Invocation& in) {
+// Returns the request that counts what the options would remove, or nullopt if they can remove nothing.
+std::optional<Request> retention_preview_request(const std::string& queue, JsonView options) {
   std::vector<std::string> parameters;
   bool can_remove = false;
-  for (const Option& option : queue_options()) {
-    const auto value = in.text(option.key());
-    if (!value || std::ranges::count(kRemovingFlags, option.key()) == 0) continue;
-    parameters.push_back(fmt::format("{}={}", api_name_of(option), *value));
-    can_remove = can_remove || (*value != "0" && *value != "false");
+  for (const auto& [name, value] : options.fields()) {
+    if (std::ranges::count(kRemovingOptions, name) == 0) continue;
+    const std::string off = name == "retentionEnabled" ? "false" : "0";
+    parameters.push_back(
+        fmt::format("{}={}", name, value.is_null() ? off : percent_encode_name(value.text())));
+    can_remove = can_remove || !value.is_nothing();
   }
-  if (!can_remove) return std::nullopt;
 
-  if (implies_retention_enabled(in)) parameters.emplace_back("retentionEnabled=true");
-  return Request{.path = fmt::format("/api/v1/resources/queues/{}/retention?{}",
-                                     percent_encode_name(*in.text("QUEUE")), fmt::join(parameters, "&"))};
+  if (!can_remove) return std::nullopt;
+  return Request{.path = fmt::format("/api/v1/resources/queues/{}/retention?{}", percent_encode_name(queue),
+                                     fmt::join(parameters, "&"))};
 }
 
-Outcome confirm_retention(Invocation& in) {
-  const std::string queue = *in.text("QUEUE"), action = "Configure " + queue;
-  const auto request = retention_preview_request(in);
-  if (!request || queue.empty()) return {};
+// Returns the flag for a limit in a preview, or null if a newer release has added that limit.
+const Option* flag_of_limit(JsonView limit) {
+  const auto found = std::ranges::find(queue_options(), "options." + limit["option"].text(), &Option::field);
+  return found != queue_options().end() ? &*found : nullptr;
+}
 
-  const auto preview = in.call(*request);
-  if (!preview && preview.error().exit == Exit::interrupted) return preview.error();
-  if (!preview && implies_retention_enabled(in))
-    return {
-        preview.error().exit,
-        fmt::format("cannot check the stored retention of {}: {}; --retention-enabled goes on without that",
-                    queue, preview.error().message)};
-  if (!preview)
-    return in.confirm_removal("What this removes cannot be counted: " + preview.error().message, action);
+// Both ages have one switch, so the other one may have been stored long ago without any effect.
+Outcome check_no_other_age_applies(const Invocation& in, const std::string& queue, JsonView limits) {
+  for (const JsonView limit : limits.elements())
+    if (const Option* flag = flag_of_limit(limit); flag != nullptr && !in.has(flag->key()))
+      return {Exit::user,
+              fmt::format("turning retention on would also apply --{0} {1}, which {2} has stored; "
+                          "give that too, or --{0} 0",
+                          flag->key(), amount_text(flag->type, limit["value"].integer()), queue)};
+  return {};
+}
 
+// Returns a text such as `retentionSeconds of 1h removes 3 of 5 messages now`, or none if nothing is stored.
+std::string removals_text(JsonView limits) {
   std::vector<std::string> removals;
-  for (const JsonView limit : JsonView(*preview)["limits"].elements()) {
-    const auto option = std::ranges::find(queue_options(), limit["option"].text(), api_name_of);
-    if (option == queue_options().end()) continue;  // of a newer release
-    const std::string flag =
-        fmt::format("--{} {}", option->key(), amount_text(option->type, limit["value"].integer()));
-
-    // Both ages have one switch, so the other one may have been stored long ago without any effect.
-    if (implies_retention_enabled(in) && !in.has(option->key()))
-      return {Exit::user, fmt::format("turning retention on would also apply {0}, which {1} has stored; give "
-                                      "that too, or --{2} 0",
-                                      flag, queue, option->key())};
-
+  for (const JsonView limit : limits.elements()) {
     if (limit["stored"].integer() == 0) continue;
-    removals.push_back(fmt::format("{} removes {}{} of {} {} now", flag,
-                                   option->type == Type::size ? "about " : "", limit["removes"].integer(),
-                                   limit["stored"].integer(),
-                                   flag.find("dead-letter") != flag.npos ? "dead letters" : "messages"));
+    const Option* flag = flag_of_limit(limit);
+    const Type type = flag != nullptr ? flag->type : Type::integer;
+    const std::string name = limit["option"].text();
+    removals.push_back(
+        fmt::format("{} of {} removes {}{} of {} {} now", name, amount_text(type, limit["value"].integer()),
+                    type == Type::size ? "about " : "", limit["removes"].integer(), limit["stored"].integer(),
+                    lower_ascii(name).find("deadletter") != std::string::npos ? "dead letters" : "messages"));
   }
-  return removals.empty() ? Outcome()
-                          : in.confirm_removal(fmt::format("{}", fmt::join(removals, "; ")), action);
+  return fmt::to_string(fmt::join(removals, "; "));
 }
 
 Outcome configure_queue(Invocation& in) {
-  if (Outcome confirmed = confirm_retention(in); !confirmed.ok()) return confirmed;
-
   const ApiCall call{.method = "POST",
                      .path = "/api/v1/configure",
                      .retry = Retry::idempotent,
                      .done = "Configured {QUEUE}"};
-  return run_call(in, call, [&in](Request& request) {
+  const auto amend = [&in](Request& request) {
     if (!implies_retention_enabled(in)) return;
     INVARIANT(request.body.ends_with("}}"), "`options` is the last field of the body");
     request.body.insert(request.body.size() - 2, R"(,"retentionEnabled":true)");
-  });
+  };
+
+  auto request = build_request(in, call);
+  if (!request) return request.error();
+  amend(*request);
+  const Outcome confirmed = confirm_retention(in, *in.text("QUEUE"), JsonView(request->body)["options"]);
+  return confirmed.ok() ? run_call(in, call, amend) : confirmed;
 }
 
 }  // namespace
+
+Outcome confirm_retention(Invocation& in, const std::string& queue, JsonView options) {
+  const auto request = retention_preview_request(queue, options);
+  if (!request || queue.empty()) return {};
+
+  const auto preview = in.call(*request);
+  if (!preview && preview.error().exit == Exit::interrupted) return preview.error();
+  if (implies_retention_enabled(in)) {
+    if (!preview)
+      return {
+          preview.error().exit,
+          fmt::format("cannot check the stored retention of {}: {}; --retention-enabled goes on without that",
+                      queue, preview.error().message)};
+    if (Outcome alone = check_no_other_age_applies(in, queue, JsonView(*preview)["limits"]); !alone.ok())
+      return alone;
+  }
+
+  const std::string removals = preview
+                                   ? removals_text(JsonView(*preview)["limits"])
+                                   : "what the limits remove cannot be counted: " + preview.error().message;
+  if (removals.empty()) return {};
+  const std::string amount = fmt::format("In {}, {}", queue, removals);
+  if (!in.flag("dry-run")) return in.confirm_removal(amount, "Change its options");
+  in.out().note(amount);
+  return {};
+}
 
 Command configure_command() {
   std::vector<Option> options = {{"QUEUE", Type::text, "The queue", "queue"}};

@@ -34,7 +34,7 @@ the rows of the table, one JSON value per line. `pop` and `tail` print JSON line
 
 JSON output keeps the bytes of a payload, except that `ndjson`, `pop` and `tail` replace a line break between tokens with a space. Control
 characters are shown as `\u001b` in text for people, and on a terminal in all output. A destructive command asks first on a terminal, and needs `--yes` elsewhere.
-One that deletes by age or size (`queue configure`, `lake retention`, `lake gc`) says how much would go and asks on a terminal, but needs no `--yes` in a script.
+One that deletes by age or size (`queue configure`, `apply`, `lake retention`, `lake gc`) says how much would go and asks on a terminal, but needs no `--yes` in a script.
 
 ## Values
 
