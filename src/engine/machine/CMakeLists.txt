@@ -112,6 +112,7 @@ if(BUILD_TESTING)
     tests/redrive_test.cc
     tests/rejection_test.cc
     tests/replay_test.cc
+    tests/remnant_test.cc
     tests/retention_test.cc
     tests/seek_test.cc
     tests/streams_test.cc

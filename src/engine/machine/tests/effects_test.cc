@@ -117,6 +117,15 @@ TEST(EntryCodec, EncodesAddedCountsExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_15_counts.hex"));
 }
 
+TEST(EntryCodec, EncodesARemnantExactlyAsGolden) {
+  const store::RemnantKey key{"t", "q", Pid{3}};
+  const store::RemnantRow row{"p", numbered_uuid(2), 4, 5, "lake", {{6, 7, 8, 9, 10}}};
+  Entry entry;
+  entry.effects = {RemnantSet{key, row}, RemnantSet{key, std::nullopt}};
+  entry.commands = {{numbered_uuid(1), 0, 2}};
+  EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_20_remnant.hex"));
+}
+
 TEST(EntryCodec, EncodesTheRateOfAGroupExactlyAsGolden) {
   Entry entry;
   entry.effects = {GroupRateSet{{"t", "q", "g"}, 7}, GroupRateSet{{"t", "q", "g"}, std::nullopt}};

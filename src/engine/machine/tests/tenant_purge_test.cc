@@ -156,6 +156,7 @@ TEST_F(TenantPurgeTest, RestoresEveryKeyspaceToItsStateBeforeTheTenantExisted) {
   for (const std::string& neighbour : kNeighbours) populate(neighbour);
   const auto before = rows_by_keyspace(node_.store);
   populate(kPurged);
+  put(kPurged, kSinkNamespace, hold_key("default"), std::nullopt);
   push(kPurged, "deleted");
   node_.one<QueueDeleteOutcome>(QueueDeleteCommand{"deleted", 0}, kPurged);
   for (const auto& [keyspace, rows] : rows_by_keyspace(node_.store))
