@@ -26,8 +26,9 @@ def empty_pages(bucket) -> EmptyPages:
     return EmptyPages(bucket.server_info["accessKey"], bucket.server_info["secretKey"])
 
 
-def endless_pages(path: str) -> FakeResponse:
-    return FakeResponse("GET", f"list-type=2.*{path}", 10**6, 200, [], (EMPTY_PAGE % "same").encode())
+def stalled_listing(path: str) -> FakeResponse:
+    """Makes one listing return the same empty page twice."""
+    return FakeResponse("GET", f"list-type=2.*{path}", 2, 200, [], (EMPTY_PAGE % "same").encode())
 
 
 @pytest.fixture
@@ -55,15 +56,15 @@ def test_a_lake_that_is_ahead_is_found_behind_empty_pages(emptied, bucket, proxy
     assert bucket.objects() == before
 
 
-def test_a_queue_waits_for_a_listing_that_does_not_advance(emptied, bucket, proxy):
+def test_a_listing_that_does_not_advance_is_repeated(emptied, bucket, proxy):
     before = bucket.objects()
-    proxy.inject(endless_pages("queue="))
-    assert "does not advance" in str(first_outcome(emptied)["lastError"])
-    proxy.clear_faults()
+    proxy.inject(stalled_listing("queue="))
+    push_ids(emptied.start(), "orders", "new")
     assert (
         "the bucket is ahead"
         in emptied.wait_sink("orders", lambda row: row["state"] == "failed")["lastError"]["message"]
     )
+    assert "does not advance" in emptied.log()
     assert bucket.objects() == before
 
 

@@ -300,3 +300,14 @@ def test_the_secret_is_in_no_status_and_no_log(make_broker, bucket):
     assert secret not in broker.log()
     assert not any(secret.encode() in body for body in bucket.objects().values())
     assert "secret" not in json.loads(status)["s3"]["sinks"][0]
+
+
+@pytest.mark.full
+def test_a_bucket_that_fails_every_listing_but_the_probe_gets_a_warning_and_the_records(make_broker, bucket, proxy):
+    proxy.start().inject(ErrorResponse("GET", r"list-type=2.*queue=", 10**6, 500, "InternalError"))
+    broker = make_broker(**settings_through(bucket, proxy, "q")).start()
+    pushed = PushRecorder("q")
+    pushed.push_generated(broker, 5)
+    assert_all_shipped(broker, bucket, pushed, timeout=90)
+    assert "listing_skipped" in broker.log()
+    assert broker.sink_row("q")["lastError"]["message"].startswith("list: ")

@@ -10,6 +10,10 @@ namespace {
 
 // Minimum delay before a failed request to the bucket is repeated, even while the sink is stopping.
 constexpr std::int64_t kStoreWaitUs = kSecondUs;
+constexpr std::int64_t kListFailingUs = 15 * kSecondUs;
+// The most retries of a failing LIST. The time limit alone might never end them, because it starts again
+// whenever the bucket is so slow that it seems to be down.
+constexpr int kListRetriesMax = 6;
 
 template <class T, class Request>
 Task<tl::expected<T, RunStop>> read_with_retries(QueueContext& context, Lease& lease, std::string what,
@@ -27,12 +31,34 @@ Task<tl::expected<T, RunStop>> read_with_retries(QueueContext& context, Lease& l
   co_return co_await context.interrupt.retry<Read>(context.sink.random, attempt, kStoreWaitUs);
 }
 
-Task<tl::expected<s3::Listing, RunStop>> list_page(QueueContext& context, Lease& lease,
-                                                   const std::string& prefix, const std::string& after) {
-  const auto request = [&context, prefix, after] {
-    return context.sink.store.list(prefix, after, context.sink.node.bounds.listed_keys);
+Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string prefix, std::string after) {
+  const std::string any_key = manifest_key(context.path, 1);
+  std::int64_t failing_since_us = context.now_us();
+  int retries = 0;
+  const auto attempt = [&]() -> Attempt<ListedPage> {
+    if (lease.lost()) co_return tl::unexpected(lost_lease());
+    auto page = co_await context.sink.store.list(prefix, after, context.sink.node.bounds.listed_keys);
+    if (page.ok()) co_return ListedPage(std::move(page.value));
+
+    if (lease.lost()) co_return tl::unexpected(lost_lease());
+    const std::string message = format_error("list", *page.error);
+    context.record_error("list_failed", message);
+    if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
+
+    // A failing LIST is given up after a time limit, but an outage of the whole bucket must not count towards
+    // it. So a HEAD is sent, and retried until the bucket responds. If that takes long, the bucket was down,
+    // and the time limit starts again.
+    const std::int64_t sent_us = context.now_us();
+    auto head = co_await head_object(context, lease, any_key);
+    if (!head) co_return tl::unexpected(std::move(head.error()));
+    if (context.now_us() - sent_us >= kStoreWaitUs) failing_since_us = context.now_us();
+    if (context.now_us() - failing_since_us < kListFailingUs && retries++ < kListRetriesMax)
+      co_return TryAgain{page.error->retry_after_us};
+
+    context.log.warn("listing_skipped", {{"prefix", prefix}, {"error", message}});
+    co_return ListedPage();
   };
-  return read_with_retries<s3::Listing>(context, lease, "list " + prefix, request);
+  co_return co_await context.interrupt.retry<ListedPage>(context.sink.random, attempt, kStoreWaitUs);
 }
 
 // Cancels an upload once this node's lease on the queue may have expired. A node that is cut off from its
@@ -77,23 +103,34 @@ std::optional<RunStop> call_failed(QueueContext& context, const char* event, std
   return error.retriable ? std::nullopt : std::optional(RunStop{QueueState::failed, message});
 }
 
-Task<tl::expected<void, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
-                                            std::string after, KeysVisitor visit) {
-  for (bool more = true; more;) {
-    const auto page = co_await list_page(context, lease, prefix, after);
+Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
+                                              std::string after, KeysVisitor visit) {
+  while (true) {
+    const ListedPage page = co_await fetch(after);
     if (!page) co_return tl::unexpected(page.error());
-    if (page->keys.empty()) break;
+    if (!*page) co_return Listed::unavailable;
+    const std::vector<std::string>& keys = (*page)->keys;
+    if (keys.empty()) co_return Listed::done;
 
-    INVARIANT(page->keys.back() > after, "the listing of {} has returned to {}", prefix, page->keys.back());
-    after = page->keys.back();
-    const bool wanted = co_await visit(page->keys, after);
-    more = wanted && page->truncated;
+    INVARIANT(keys.back() > after, "a listing after {} has returned to {}", after, keys.back());
+    after = keys.back();
+    const bool more = co_await visit(keys, after);
+    if (!more || !(*page)->truncated) co_return Listed::done;
   }
-  co_return tl::expected<void, RunStop>();
 }
 
-Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
-                                                                std::string prefix) {
+Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
+                                              std::string after, KeysVisitor visit) {
+  const auto fetch = [&context, &lease, prefix = std::move(prefix)](std::string from) {
+    return list_page(context, lease, prefix, std::move(from));
+  };
+  return each_page(fetch, std::move(after), std::move(visit));
+}
+
+Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
+                                                                               Lease& lease,
+                                                                               std::string prefix) {
+  using Keys = std::optional<std::vector<std::string>>;
   const std::uint64_t bytes_max = download_bytes_max(context.sink.unit, context.sink.node);
   std::vector<std::string> all;
   std::uint64_t bytes = 0;
@@ -106,7 +143,7 @@ Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& co
   if (!listed) co_return tl::unexpected(listed.error());
   if (bytes > bytes_max)
     co_return tl::unexpected(cannot_read(prefix, "the listing exceeds a quarter of QUEEN_S3_MEMORY_MB"));
-  co_return all;
+  co_return *listed == Listed::done ? Keys(std::move(all)) : Keys();
 }
 
 Task<tl::expected<std::optional<Bytes>, RunStop>> get_object(QueueContext& context, Lease& lease,

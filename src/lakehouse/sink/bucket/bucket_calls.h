@@ -35,16 +35,29 @@ std::optional<RunStop> read_failed(QueueContext& context, Lease& lease, std::str
 std::optional<RunStop> call_failed(QueueContext& context, const char* event, std::string_view what,
                                    const CallError& error);
 
+// One page of a listing of the bucket's keys; nullopt if the bucket could not be listed.
+using ListedPage = tl::expected<std::optional<s3::Listing>, RunStop>;
+// How a listing of the bucket ended. `done` means that the visitor has seen every key, or has asked for no
+// more. `unavailable` says nothing about the keys that it has not seen: any of them may exist.
+enum class Listed : std::uint8_t { done, unavailable };
 // Handles one page of a listing of the bucket, and returns whether to list another. The next page begins
 // after the key `after`, which is the last of `keys` unless the visitor changes it.
 using KeysVisitor = std::function<Task<bool>(const std::vector<std::string>& keys, std::string& after)>;
-// Lists the bucket's keys that start with `prefix` and sort after `after`, and calls `visit` with each page
-// that has any. Succeeds only if `visit` has seen every key, or has asked for no more.
-Task<tl::expected<void, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
-                                            std::string after, KeysVisitor visit);
-// Returns all keys in the bucket that start with `prefix`.
-Task<tl::expected<std::vector<std::string>, RunStop>> list_keys(QueueContext& context, Lease& lease,
-                                                                std::string prefix);
+// Calls `visit` with each page from `fetch` that has keys, beginning after the key `after`.
+Task<tl::expected<Listed, RunStop>> each_page(std::function<Task<ListedPage>(std::string after)> fetch,
+                                              std::string after, KeysVisitor visit);
+
+// Copying a queue to the bucket must go on even if the bucket does not allow listing. So each_page() and
+// list_keys() below log a warning and give up if LIST has failed for 15 s while the bucket answers other
+// requests.
+
+// Lists the bucket's keys that start with `prefix` and sort after `after`, and calls `visit` with each page.
+Task<tl::expected<Listed, RunStop>> each_page(QueueContext& context, Lease& lease, std::string prefix,
+                                              std::string after, KeysVisitor visit);
+// Returns all keys in the bucket that start with `prefix`, or nullopt if the listing did not finish.
+Task<tl::expected<std::optional<std::vector<std::string>>, RunStop>> list_keys(QueueContext& context,
+                                                                               Lease& lease,
+                                                                               std::string prefix);
 
 // Whether a read of the bucket is skipped if its task has already been asked to stop. With `no`, the first
 // attempt is still sent.

@@ -35,7 +35,7 @@ std::string bucket_of_intent(std::string_view json) {
 }
 
 // Returns true if the sink has written no commit of the queue at `path`, as shown by an empty folder of
-// manifests.
+// manifests. Returns false if the bucket cannot be listed.
 Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& lease, const LakePath& path) {
   const std::string key = manifest_key(path, 1), folder = key.substr(0, key.rfind('/') + 1);
   bool empty = true;
@@ -45,7 +45,7 @@ Task<tl::expected<bool, RunStop>> has_no_window(QueueContext& context, Lease& le
   };
   const auto listed = co_await each_page(context, lease, folder, "", visit);
   if (!listed) co_return tl::unexpected(listed.error());
-  co_return empty;
+  co_return empty && *listed == Listed::done;
 }
 
 RunStop bucket_behind(const std::string& location) {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <functional>
 #include <map>
 #include <set>
 #include <span>
@@ -26,6 +27,52 @@
 
 namespace queen::sink {
 namespace {
+
+// For the layout with one S3 object per partition, adds to `keys` the object key of each partition in
+// `offsets`. A key depends on the partition's first and last offset, so its ranges must be in log order.
+void add_partition_keys(std::set<std::string>& keys, std::span<const OffsetRange> offsets,
+                        const std::function<std::string(const PartitionRun*)>& key_of) {
+  std::map<std::string_view, PartitionRun> runs;
+  for (const OffsetRange& range : offsets)
+    runs.try_emplace(range.partition, PartitionRun{range.partition, range.from, 0})
+        .first->second.last_offset = range.to;
+  for (const auto& [partition, run] : runs) keys.insert(key_of(&run));
+}
+
+// Returns the S3 keys that interrupted attempts at this upload may have written. A key can depend on the
+// object's offsets, so this covers both the offsets saved before the first attempt and those that the log has
+// now.
+std::set<std::string> possible_keys(const UploadAction& action, const ObjectSpec& spec) {
+  const auto key_of = [&](const PartitionRun* run) {
+    return data_key(spec.path, spec.align, action.redo->bounds, lake::extension(spec.format.kind), run);
+  };
+  if (spec.format.layout == Layout::merged) return {key_of(nullptr)};
+
+  std::set<std::string> keys;
+  add_partition_keys(keys, offsets_of(*action.plan), key_of);
+  const IntentDetails& details = action.redo->details;
+  add_partition_keys(keys, std::span(details.offsets).subspan(details.lost_ranges), key_of);
+  return keys;
+}
+
+// Returns the keys of the data objects that interrupted attempts to upload this window have left in the
+// bucket. If the bucket cannot be listed, it sends a HEAD for each key that they may have used.
+Task<tl::expected<std::vector<std::string>, RunStop>> find_stored_keys(QueueContext& context, Lease& lease,
+                                                                       const UploadAction& action,
+                                                                       const ObjectSpec& spec) {
+  auto listed = co_await list_keys(context, lease, window_prefix(spec.path, spec.align, action.redo->bounds));
+  if (!listed) co_return tl::unexpected(std::move(listed.error()));
+  if (*listed) co_return std::move(**listed);
+
+  std::vector<std::string> found;
+  const std::set<std::string> possible = possible_keys(action, spec);
+  for (const std::string& key : possible) {
+    auto bytes = co_await head_object(context, lease, key);
+    if (!bytes) co_return tl::unexpected(std::move(bytes.error()));
+    if (*bytes) found.push_back(key);
+  }
+  co_return found;
+}
 
 // Adds to `manifest` the objects that an interrupted upload left in the bucket and that are kept. Afterwards
 // `manifest.lost` lists only offsets that are in no object.
@@ -468,8 +515,7 @@ Task<void> CommitSequence::delay_at_boundary(const UploadAction& action) {
 }
 
 Task<std::optional<RunStop>> CommitSequence::keep_stored_objects(const UploadAction& action, Upload& upload) {
-  const std::string prefix = window_prefix(upload.spec.path, upload.spec.align, action.redo->bounds);
-  auto keys = co_await list_keys(context_, lease_, prefix);
+  auto keys = co_await find_stored_keys(context_, lease_, action, upload.spec);
   if (!keys) co_return std::move(keys.error());
 
   std::uint64_t kept_bytes = 0;

@@ -133,6 +133,7 @@ class Continuation {
 
     const auto listed = co_await each_page(context_, lease_, folder, first, visit);
     if (!listed) co_return listed.error();
+    if (*listed != Listed::done) co_return cannot_read(folder, "the bucket cannot be listed");
     co_return std::nullopt;
   }
 
@@ -185,14 +186,11 @@ class Continuation {
   // Takes the location of the Iceberg table's metadata from version-hint.text in the bucket. That file may be
   // out of date, but TableWriter checks the table when it loads it, and adds the windows that it lacks.
   Task<std::optional<RunStop>> read_hint() {
-    constexpr std::uint64_t kVersionHintBytesMax = 1024;
-    const std::string table = table_key(context_.path), key = iceberg::version_hint_of(table);
-    const auto hint = co_await get_object(context_, lease_, key, kVersionHintBytesMax);
-    if (!hint) co_return hint.error();
+    const auto metadata = co_await read_hinted_metadata(context_, lease_);
+    if (!metadata) co_return metadata.error();
 
-    const std::string metadata = iceberg::hinted_metadata(table, hint->value_or(""));
-    if (iceberg::snapshot_of(metadata) && is_table_file_key(context_.path, metadata))
-      pointer_.table = iceberg::location_of(unit().bucket, metadata);
+    if (iceberg::snapshot_of(*metadata) && is_table_file_key(context_.path, *metadata))
+      pointer_.table = iceberg::location_of(unit().bucket, *metadata);
     if (pointer_.dropped) pointer_.table.clear();
     co_return std::nullopt;
   }
@@ -201,7 +199,8 @@ class Continuation {
   // manifest. If so, this reconstructs the KV row that announces that upload, so that the sink finishes it.
   // The row is marked `other_writer`, which makes the sink keep the existing objects.
   Task<std::optional<RunStop>> find_unfinished_window() {
-    const auto key = co_await find_later_object(context_, lease_, pointer_.k + 1, pointer_.t_end);
+    const auto key =
+        co_await find_later_object(context_, lease_, pointer_.k + 1, pointer_.t_end, IfUnlisted::fail);
     if (!key) co_return key.error();
     const WindowBounds bounds = bounds_in_key(*key);
     if (key->empty() || (stored_.point.intent && stored_.point.intent->bounds == bounds))

@@ -3,10 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <climits>
+#include <tuple>
 #include <utility>
 
 #include "base/hash.h"
 #include "base/text.h"
+#include "iceberg/file_names.h"
 #include "machine/model/system_namespaces.h"
 #include "sink/bucket/bucket_calls.h"
 #include "sink/bucket/last_window.h"
@@ -21,7 +24,7 @@
 namespace queen::sink {
 namespace {
 
-constexpr int kRefusalRetriesMax = 4;
+constexpr int kListRetries = 3, kListRetriesAfterExpiry = 8, kRefusalRetriesMax = 4;
 
 using Rows = std::vector<machine::KvFound>;
 
@@ -221,16 +224,28 @@ void resolve_redo_path(QueueContext& context, const RestorePoint& point) {
   context.publish();
 }
 
+// Returns the key of an object that shows, without a listing, that the lake has reached window number `k`:
+// the marker of maintenance, or the metadata that the version hint names. The key is empty if neither does.
+Task<tl::expected<std::string, RunStop>> find_later_by_get(QueueContext& context, Lease& lease,
+                                                           std::uint64_t k) {
+  const auto marker = co_await find_later_marker(context, lease, context.path, k);
+  if (!marker || !marker->empty()) co_return marker;
+
+  const auto metadata = co_await read_hinted_metadata(context, lease);
+  if (!metadata || iceberg::snapshot_of(*metadata) >= k) co_return metadata;
+  co_return std::string();
+}
+
 // Fails if the bucket has a manifest or data object of window number `k` or later, which this broker has
 // neither committed nor announced. Such an object was written from a later state of the data directory, or
 // from another one. Continuing would overwrite or duplicate its records.
 Task<std::optional<RunStop>> check_bucket_not_ahead(QueueContext& context, Lease& lease, std::uint64_t k,
-                                                    std::int64_t t_end) {
+                                                    std::int64_t t_end, IfUnlisted if_unlisted) {
   std::string key = manifest_key(context.path, k);
   const auto exists = co_await head_object(context, lease, key, Interruptible::yes);
   if (!exists) co_return exists.error();
   if (!*exists) {
-    auto object = co_await find_later_object(context, lease, k, t_end);
+    auto object = co_await find_later_object(context, lease, k, t_end, if_unlisted);
     if (!object) co_return std::move(object.error());
     if (object->empty()) co_return std::nullopt;
     key = std::move(*object);
@@ -253,39 +268,56 @@ void warn_checkpoint(QueueContext& context, const std::string& why) {
 // error is retried.
 struct CheckpointRetries {
   bool expired = false;
+  int retries_left = INT_MAX;
   int refusals = 0;
   Backoff backoff{};
 
   // Backs off and returns true if the request should be retried.
   Task<bool> wait(QueueContext& context, Lease& lease, const s3::S3Error& error) {
     const bool again = error.throttled || (expired && (error.retriable || refusals++ < kRefusalRetriesMax));
-    if (!again || interrupted(context, lease)) co_return false;
+    if (!again || retries_left-- == 0 || interrupted(context, lease)) co_return false;
 
     context.record_error("get_failed", format_error("checkpoint", error));
     const std::int64_t us = backoff.next_us(context.sink.random, error.retry_after_us);
     co_await context.interrupt.pause(std::max(kSecondUs, us));
+
+    // Waits until the bucket responds to a HEAD, whatever the result, so that an outage of any length uses up
+    // only one of the limited retries.
+    const std::string any_key = manifest_key(context.path, 1);
+    if (expired) std::ignore = co_await head_object(context, lease, any_key);
     co_return !interrupted(context, lease);
   }
 };
 
 // Lists the queue's checkpoints in the bucket, and returns the highest window number, up to `k_max`, that has
 // one.
-Task<tl::expected<std::optional<std::uint64_t>, RunStop>> newest_checkpoint(QueueContext& context,
-                                                                            Lease& lease,
-                                                                            std::uint64_t k_max) {
+Task<std::optional<std::uint64_t>> newest_checkpoint(QueueContext& context, Lease& lease, std::uint64_t k_max,
+                                                     CheckpointRetries retries) {
+  // Listing the checkpoints is retried only a limited number of times, because the queue must be copied even
+  // if the bucket never allows a listing.
+  retries.retries_left = retries.expired ? kListRetriesAfterExpiry : kListRetries;
+  const std::function fetch = [&](std::string after) -> Task<ListedPage> {
+    while (!interrupted(context, lease)) {
+      auto page = co_await context.sink.store.list(checkpoint_prefix(context.path), after,
+                                                   context.sink.node.bounds.listed_keys);
+      if (page.ok()) co_return std::move(page.value);
+      const bool again = co_await retries.wait(context, lease, *page.error);
+      if (again) continue;
+      warn_checkpoint(context, format_error("list", *page.error));
+      break;
+    }
+    co_return ListedPage();
+  };
+
   std::optional<std::uint64_t> newest;
   const KeysVisitor visit = [&](const auto& keys, std::string&) -> Task<bool> {
     for (const std::string& key : keys)
       if (const auto k = parse_checkpoint_key(context.path, key); k && *k <= k_max)
         newest = std::max(newest, k);
-    co_return !interrupted(context, lease);
+    co_return true;
   };
-
-  if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
-  const auto listed = co_await each_page(context, lease, checkpoint_prefix(context.path), "", visit);
-  if (!listed) co_return tl::unexpected(listed.error());
-  if (auto stop = interrupted(context, lease)) co_return tl::unexpected(*stop);
-  co_return newest;
+  const auto listed = co_await each_page(fetch, "", visit);
+  co_return listed == Listed::done ? newest : std::nullopt;
 }
 
 // Fails if the partition offsets in `checkpoint` would take too much memory, and otherwise accounts for them.
@@ -347,17 +379,17 @@ Task<bool> needs_no_positions(QueueContext& context) {
   co_return page && page->error == kErrorUnknown && page->tombstones.empty();
 }
 
-Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored,
-                                                std::uint64_t k) {
+Task<std::optional<Checkpoint>> read_checkpoint(QueueContext& context, Lease& lease, const Restored& stored) {
   const Committed last = stored.point.committed.value_or(Committed());
   CheckpointRetries retries;
   retries.expired = (stored.maintenance ? stored.maintenance->expired_before : last.expired_before) > 0;
+  const std::optional<std::uint64_t> k = co_await newest_checkpoint(context, lease, last.k, retries);
   // Ignore a checkpoint that belongs to the commits that `queenctl lake continue` took over from the bucket
   // after a restore. Its read offsets refer to the log before the restore. The restored log may have given
   // those offsets to other records, which would be skipped.
-  if (last.continued_k > 0 && k <= last.continued_k) co_return std::nullopt;
+  if (!k || (last.continued_k > 0 && *k <= last.continued_k)) co_return std::nullopt;
 
-  const std::string key = checkpoint_key(context.path, k);
+  const std::string key = checkpoint_key(context.path, *k);
   auto checkpoint = co_await get_checkpoint(context, lease, key, retries);
   if (!checkpoint) co_return std::nullopt;
   if (!checkpoint->parts.empty()) {
@@ -469,7 +501,8 @@ Task<std::optional<RunStop>> continue_on_request(QueueContext& context, Lease& l
   const auto lacks = co_await lacks_last_window(context, lease, pointer);
   if (!lacks) co_return lacks.error();
   if (*lacks) {
-    const auto ahead = co_await check_bucket_not_ahead(context, lease, unexplained_k, pointer.t_end);
+    const auto ahead =
+        co_await check_bucket_not_ahead(context, lease, unexplained_k, pointer.t_end, IfUnlisted::fail);
     if (!ahead) co_return co_await accept_missing_window(context, lease, pointer, EarlierWindows::given_up);
     if (!ahead->continuable) co_return ahead;
   }
@@ -502,15 +535,12 @@ Task<std::optional<RunStop>> examine_bucket(QueueContext& context, Lease& lease,
   if (committed_k > 0 || !checked)
     co_await context.interrupt.pause(random_delay_us(context.sink.random, kRestoreJitterUs));
 
-  if (committed_k > 0 || (out.point.start && out.baseline)) {
-    const auto newest = co_await newest_checkpoint(context, lease, committed_k);
-    if (!newest) co_return newest.error();
-    if (*newest) out.point.checkpoint = co_await read_checkpoint(context, lease, out, **newest);
-  }
+  if (committed_k > 0 || (out.point.start && out.baseline))
+    out.point.checkpoint = co_await read_checkpoint(context, lease, out);
   if (checked) co_return std::nullopt;
 
   const std::int64_t t_end = out.point.committed ? out.point.committed->t_end : 0;
-  auto stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end);
+  auto stop = co_await check_bucket_not_ahead(context, lease, unexplained_k, t_end, IfUnlisted::check_by_get);
   if (stop || committed_k == 0) co_return stop;
   co_return co_await check_bucket_not_behind(context, lease, *out.point.committed);
 }
@@ -521,8 +551,17 @@ std::string baseline_pages_prefix(const QueueContext& context) {
   return fmt::format("baseline:{}:{}:", context.sink.unit.sink, hex_lower(xxh3_128(context.queue).view()));
 }
 
+Task<tl::expected<std::string, RunStop>> read_hinted_metadata(QueueContext& context, Lease& lease) {
+  constexpr std::uint64_t kVersionHintBytesMax = 1024;
+  const std::string table = table_key(context.path), key = iceberg::version_hint_of(table);
+  const auto hint = co_await get_object(context, lease, key, kVersionHintBytesMax);
+  if (!hint) co_return tl::unexpected(hint.error());
+  co_return iceberg::hinted_metadata(table, hint->value_or(""));
+}
+
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
-                                                           std::uint64_t k, std::int64_t t_end) {
+                                                           std::uint64_t k, std::int64_t t_end,
+                                                           IfUnlisted if_unlisted) {
   const auto first_beside = [k](const std::string& key) {
     return fmt::format("{}/w-{:010}", key.substr(0, key.rfind('/')), k);
   };
@@ -548,6 +587,11 @@ Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context
   const auto listed = co_await each_page(context, lease, prefix, first, visit);
   if (!listed || stop) co_return tl::unexpected(stop ? *stop : listed.error());
 
+  if (*listed == Listed::unavailable) {
+    if (if_unlisted == IfUnlisted::fail)
+      co_return tl::unexpected(cannot_read(prefix, "the bucket cannot be listed"));
+    co_return co_await find_later_by_get(context, lease, k);
+  }
   if (maintained) co_return co_await find_later_marker(context, lease, context.path, k);
   co_return later;
 }

@@ -14,8 +14,9 @@
 //
 // Windows are written in order, so it suffices to look for the manifest of the first unexplained window, and
 // for data objects from that window on. Maintenance may have deleted both, but it first writes a marker with
-// a window number, which is read as well. Only a finished listing shows that there is no such object, so
-// the queue waits while the bucket cannot be listed.
+// a window number, which is read as well. If the bucket cannot be listed, the manifest, the marker and
+// the table's version hint are checked, and the queue goes on. That misses only objects of a window that has
+// no manifest and is in no snapshot.
 //
 // An intent from a backup does not prove that window k + 1 in the bucket suits this log, because a later
 // state of the log may have redone it with fewer records. So find_finished() accepts a manifest only if it
@@ -65,12 +66,21 @@ std::string baseline_pages_prefix(const QueueContext& context);
 // written.
 RunStop bucket_ahead(const LakePath& path, const std::string& key);
 
+// Returns the key of the Iceberg metadata file that the table's version-hint.text names. If there is no valid
+// hint, iceberg::snapshot_of() finds no snapshot in that key.
+Task<tl::expected<std::string, RunStop>> read_hinted_metadata(QueueContext& context, Lease& lease);
+
+// What a search for later windows does if the bucket cannot be listed. Mirroring must go on, but `queenctl
+// lake continue` makes lasting decisions from the result, and needs the whole listing.
+enum class IfUnlisted : bool { check_by_get, fail };
+
 // Looks in the bucket for data of the sink's window (its unit of commit) number `k` or later. Returns the key
-// of a data object, or of the marker left when maintenance deleted one. The key is empty if there is none.
-// Such data starts at or after the time `t_end`, and keys sort by day, hour and window, so one request
-// usually suffices, whatever QUEEN_S3_ALIGN was.
+// of a data object, of the marker left when maintenance deleted one or, with `check_by_get`, of the table's
+// metadata. The key is empty if none is found. Such data starts at or after the time `t_end`, and keys sort
+// by day, hour and window, so one request usually suffices, whatever QUEEN_S3_ALIGN was.
 Task<tl::expected<std::string, RunStop>> find_later_object(QueueContext& context, Lease& lease,
-                                                           std::uint64_t k, std::int64_t t_end);
+                                                           std::uint64_t k, std::int64_t t_end,
+                                                           IfUnlisted if_unlisted);
 
 // Loads a queue's sink state from the KV store and the bucket after its lease was acquired, and checks that
 // the two agree. Retries transient errors. Fails with the state `drained` if the task is asked to stop, and

@@ -177,7 +177,8 @@ class InventoryRebuild {
       co_return !stop_;
     };
     const auto listed = co_await each_page(context_, draft_.lease, folder, "", visit);
-    proceed(listed);
+    if (proceed(listed) && *listed != Listed::done)
+      stop_ = cannot_read(folder, "the bucket cannot be listed, so the table is not repaired");
   }
 
   void note_prefix(const std::string& key) {

@@ -131,7 +131,8 @@ class Sweep {
     };
 
     const auto listed = co_await each_page(context_, lease_, folder, "", visit);
-    if (!listed) stop_ = listed.error();
+    if (listed != Listed::done && proceed(listed))
+      stop_ = cannot_read(folder, "the bucket cannot be listed, so nothing is deleted");
   }
 
   Task<void> remove_pending() {

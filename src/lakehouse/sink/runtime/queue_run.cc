@@ -236,7 +236,7 @@ Task<std::optional<RunStop>> QueueRun::wait_for_missing_erasures() {
 // After a restore from a backup, the broker may have pushed messages from timers, dead letters or open
 // transactions whose data had been erased. If it pushed any, this waits for sync_erasures() to reapply the
 // erasures recorded in the bucket. That should be quick, since the bucket has just responded. The wait is
-// limited, because it may have ended before a leader without a sink pushed them.
+// limited, because sync_erasures() must list the bucket, and copying must work even where that is denied.
 Task<std::optional<RunStop>> QueueRun::wait_for_derived_erasures() {
   const query::ErasureReads* erasures = context_.sink.calls.erasures();
   const std::int64_t wait_until_us = context_.now_us() + kErasuresWaitUs;

@@ -185,10 +185,20 @@ Task<bool> SinkUnit::probe_bucket() {
     if (interrupt_.stopping()) co_return false;
     probing_ = true;
     auto page = co_await sink_.store.list(sink_.unit.prefix + "/", "", 1);
+    bool reachable = page.ok();
+    // If LIST got no response or a 4xx status (wrong settings or permissions), the bucket counts as
+    // unreachable. After any other error a GET decides, because the sink can work without LIST.
+    if (!reachable && page.error->status != 0 && page.error->status / 100 != 4) {
+      const auto error = co_await sink_.store.probe(sink_.unit.prefix);
+      reachable = !error;
+      if (reachable)
+        sink_.log.warn("listing_skipped",
+                       {{"prefix", sink_.unit.prefix}, {"error", format_error("list", *page.error)}});
+    }
     probing_ = false;
 
     const std::int64_t at = sink_.executor.clock().wall_us();
-    if (page.ok()) {
+    if (reachable) {
       sink_.board.set_bucket({.reachable = true, .error = "", .checked_at_us = at});
       if (failed) sink_.log.info("bucket_reachable", {{"bucket", sink_.unit.bucket}});
       co_return true;

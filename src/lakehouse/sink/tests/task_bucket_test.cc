@@ -242,6 +242,22 @@ TEST(Requests, ALeaseLostWhileRestoringStartsNoFurtherRequest) {
   EXPECT_EQ(count(second.requests, Kind::put), 0U);
 }
 
+TEST(Requests, StalledListingOnlySkipsTheCheckpoint) {
+  TestEnv env;
+  env.broker.push(kQueue, "p", "1");
+  {
+    ManagerNode first(env, quick_unit(), "node-1@a");
+    ASSERT_TRUE(env.run_until([&] { return env.committed_k() == 1; }));
+    env.broker.push(kQueue, "p", "2");
+    ASSERT_TRUE(env.run_until([&] { return count(first.requests, Kind::put, "/checkpoint/") == 1; }));
+  }
+  ManagerNode second(env, quick_unit(), "node-1@a", quick_node(), Link{.stalled_listings = "/checkpoint/"});
+  env.broker.push(kQueue, "p", "3");
+  EXPECT_TRUE(env.run_until([&] { return env.committed_k() == 3; }));
+  EXPECT_EQ(second.log.count("queue_restored queue=rides committed_k=2 redo=false checkpoint_k=0"), 1U);
+  EXPECT_EQ(count(second.requests, Kind::get, "/checkpoint/"), 0U);
+}
+
 TEST(Requests, AThrottledRestoreWaitsAndTakesItsCheckpoint) {
   TestEnv env;
   env.broker.push(kQueue, "p", "1");

@@ -430,7 +430,6 @@ TEST_F(Maintenance, TellsExpiredFromLostRecordsAfterABucketError) {
   std::uint64_t round = 0;
   for (const Kind kind : {Kind::list, Kind::get}) {
     for (const bool retriable : {true, false}) {
-      if (kind == Kind::list && !retriable) continue;  // fails the queue
       ASSERT_THAT(offsets(), IsEmpty());
       push();
       broker.at(kQueue).trim("p0", ++round);
@@ -444,6 +443,50 @@ TEST_F(Maintenance, TellsExpiredFromLostRecordsAfterABucketError) {
       EXPECT_THAT(node.snapshot().unknown_losses, IsEmpty());
     }
   }
+}
+
+TEST_F(Maintenance, ShipsAfterExpiryWhenEveryListingFails) {
+  ask({.queue = kQueue, .retention_seconds = 1});
+  maintain(1);
+  ASSERT_GT(pointer().expired_before, 0);
+  const std::uint64_t k = committed_k(), listings = store.calls(Kind::list);
+  push();
+  s3::S3Error error;
+  error.retriable = true;
+  store.fail_next(Kind::list, 1000, error);
+  const Node node(*this, eager(), table_unit());
+  for (int i = 0; i < 400 && committed_k() == k; ++i) run_for(kSecond);
+  EXPECT_GT(committed_k(), k);
+  EXPECT_LE(store.calls(Kind::list) - listings, 9U + 7U) << "for the checkpoints and for later objects";
+}
+
+TEST_F(Maintenance, ALakeThatIsAheadKeepsItsHintWhenEveryListingFails) {
+  run_windows(1, table_unit());
+  const auto backup = broker.rows;
+  run_windows(2, table_unit());
+  store.erase(manifest_key(path(), 2));
+  broker.rows = backup;
+
+  const auto before = store.objects();
+  store.fail_next(Kind::list, 1000, s3::S3Error());
+  const Node node(*this, eager(), table_unit());
+  ASSERT_TRUE(run_until([&] { return node.row().state == QueueState::failed; }));
+  EXPECT_THAT(node.row().last_error->message, HasSubstr("the bucket is ahead"));
+  EXPECT_EQ(store.objects(), before);
+}
+
+TEST_F(Maintenance, RepairWaitsWhileEveryListingFails) {
+  maintain(4);
+  const std::string root = pointer().inventory;
+  store.erase(parse_inventory(root, store.object(root).value()).value().pages.at(0).key);
+  ask({.queue = kQueue, .repair_at = clock.wall_us()});
+
+  store.fail_next(Kind::list, 1000, s3::S3Error());
+  const Node node(*this, eager(), maintained());
+  settle();
+  EXPECT_THAT(node.row().maintenance.value().error, HasSubstr("the table is not repaired"));
+  EXPECT_EQ(pointer().inventory, root);
+  commit_windows(1);
 }
 
 TEST_F(Maintenance, AFileThatIsBrieflyUnreadableIsNoLoss) {

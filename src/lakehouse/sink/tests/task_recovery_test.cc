@@ -121,7 +121,7 @@ TEST(RedoObjects, AreKeptAfterRetentionAndOnlyTheRestIsLost) {
   }
 }
 
-void fail_listings(TestEnv& env, int status, int count) {
+void fail_listings(TestEnv& env, int status, int count = 1'000'000) {
   s3::S3Error error;
   error.failure = s3::Failure::status;
   error.status = status;
@@ -130,38 +130,86 @@ void fail_listings(TestEnv& env, int status, int count) {
   env.store.fail_next(s3::MemoryObjectStore::Kind::list, count, error);
 }
 
-TEST(FailingList, DelaysTheQueueUntilAListingFinishes) {
-  for (const int status : {500, 503}) {
+TEST(FailingList, DelaysARunButDoesNotStopIt) {
+  for (const int status : {500, 503, 403}) {
     TestEnv env;
-    push(env, "a", 1);
-    fail_listings(env, status, 12);
-    Node node(env);
-    ASSERT_TRUE(env.run_until([&] { return !env.store.puts().empty(); }, 3600 * kSecond));
-    EXPECT_GT(env.store.calls(s3::MemoryObjectStore::Kind::list), 12U);
-    EXPECT_TRUE(commits(env, 1));
+    fail_listings(env, status);
+    for (std::uint64_t k = 1; k <= 3; ++k) {
+      push(env, "a", 1);
+      TextLog log;
+      Node node(env, quick_node(), quick_unit(), log);
+      ASSERT_TRUE(env.run_until([&] { return env.committed_k() == k; }, 90 * kSecond)) << status;
+      EXPECT_EQ(log.count("listing_skipped"), 1U);
+    }
+    EXPECT_TRUE(env.check_lake().ok()) << env.check_lake().text();
   }
 }
 
-TEST(FailingList, FailsTheQueueIfItIsDenied) {
+TEST(FailingList, DoesNotStopTheProbeOfTheSink) {
   TestEnv env;
   push(env, "a", 1);
-  fail_listings(env, 403, 1'000'000);
-  Node node(env);
-  env.run_for(100 * kSecond);
-  EXPECT_EQ(node.row().state, QueueState::failed);
-  EXPECT_TRUE(env.store.puts().empty());
+  fail_listings(env, 500);
+  ManagerNode node(env, quick_unit(), "node-1@a");
+  EXPECT_TRUE(commits(env, 1));
 }
 
-// Only a listing finds the object, because its window has no manifest.
-TEST(FailingList, DoesNotHideAnObjectThatIsAhead) {
+TEST(FailingList, RedoFindsTheObjectsOfTheFirstAttemptByName) {
+  for (const Layout layout : {Layout::merged, Layout::per_partition}) {
+    TestEnv env;
+    for (const char* partition : {"a", "b"}) push(env, partition, 4);
+    crash_at(env, CrashPoint::mid_upload, unit_with(layout));
+    const auto [key, body] = *env.data_objects().begin();
+    for (const char* partition : {"a", "b"}) env.broker.at(kQueue).trim(partition, 3);
+    fail_listings(env, 500);
+    Node node(env);
+    ASSERT_TRUE(commits(env, 1));
+    EXPECT_EQ(env.store.object(key), body);
+    EXPECT_EQ(env.data_objects().size(), manifest_of(env, 1).objects.size());
+    EXPECT_EQ(manifest_of(env, 1).records, layout == Layout::merged ? 8U : 5U);
+  }
+}
+
+TEST(FailingList, StillFindsAManifestThatIsAhead) {
+  TestEnv env;
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::after_commit);
+  env.broker.rows.clear();
+  fail_listings(env, 500);
+  expect_bucket_ahead(env);
+}
+
+// Only a listing finds the object, and the bucket goes down between the check of the manifest and that
+// listing.
+TEST(FailingList, IsNotSkippedAfterAnOutageOfTheWholeBucket) {
   TestEnv env;
   push(env, "a", 1);
   crash_at(env, CrashPoint::mid_upload);
   env.broker.rows.clear();
-  fail_listings(env, 500, 12);
+  fail_listings(env, 500, 2);
+  const auto lists = env.store.calls(s3::MemoryObjectStore::Kind::list);
   Node node(env);
-  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }, 3600 * kSecond));
+  ASSERT_TRUE(env.run_until([&] { return env.store.calls(s3::MemoryObjectStore::Kind::list) > lists; }));
+  env.store.fail_next(s3::MemoryObjectStore::Kind::head, 6, s3::S3Error());
+  ASSERT_TRUE(env.run_until([&] { return node.row().state == QueueState::failed; }));
   EXPECT_THAT(node.row().last_error->message, HasSubstr("the bucket is ahead"));
+}
+
+// Only a listing finds the object of window 2, which the continuation must keep.
+TEST(FailingList, DoesNotLetALakeBeContinued) {
+  TestEnv env;
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::after_commit);
+  const auto backup = env.broker.rows;
+  push(env, "a", 1);
+  crash_at(env, CrashPoint::mid_upload);
+  env.broker.rows = backup;
+
+  env.broker.force_put(continue_key("default", kQueue), encode(ContinueRequest()));
+  const auto puts = env.store.puts().size();
+  ManagerNode node(env, quick_unit(), "node-1@a", quick_node(), Link{.stalled_listings = "queen/tenant="});
+  ASSERT_TRUE(env.run_until([&] { return node.log.count("queue_failed") > 0; }));
+  EXPECT_THAT(node.log.lines, Contains(AllOf(HasSubstr("queue_failed"), HasSubstr("cannot be listed"))));
+  EXPECT_EQ(env.store.puts().size(), puts);
 }
 
 TEST(ShortPages, DoNotHideAnObjectThatIsAhead) {

@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "s3/paging.h"
 #include "sink/sink.h"
 #include "sink/tests/support/task_fixture.h"
 
@@ -26,7 +27,8 @@ struct StoreRequest {
 // Faults in a node's connection to the broker and the bucket.
 struct Link {
   bool dead = false;
-  bool final = false;  // makes a dead node's errors non-retriable, so that its tasks exit
+  bool final = false;                      // makes a dead node's errors non-retriable, so that its tasks exit
+  std::string_view stalled_listings = {};  // a listing does not advance if its prefix contains this
   int fail_first_reads = 0;
   Duty duty = Duty::run;
   int ports = 0;                                                                    // that exist
@@ -62,6 +64,14 @@ class LinkedStore final : public s3::ObjectStore {
   }
   void list(std::string prefix, std::string start_after, int max_keys, Done<s3::Listing> done) override {
     requests_.push_back({StoreRequest::Kind::list, prefix, max_keys});
+    if (!link_.stalled_listings.empty() && prefix.find(link_.stalled_listings) != std::string::npos) {
+      const auto page = s3::follow_pages(prefix, [](const std::string&) {
+        return s3::Page{.listing = {.keys = {}, .truncated = true}, .continuation_token = "same"};
+      });
+      return env_.executor.post([done = std::move(done), error = page.error()]() mutable {
+        done(s3::Outcome<s3::Listing>{std::nullopt, error});
+      });
+    }
     if (!inject_failure(done))
       env_.store.list(std::move(prefix), std::move(start_after), max_keys, std::move(done));
   }
