@@ -148,12 +148,18 @@ TYPOS = [
     ("QUEEN_RAFT_SEGMENT_BYTE", "QUEEN_RAFT_SEGMENT_BYTES"),
     ("QUEEN_S3_QUEUE", "QUEEN_S3_QUEUES"),
     ("QUEEN_S3_SECRET_KEYS", "QUEEN_S3_SECRET_KEY"),
-    ("QUEEN_MAX_BODY", "QUEEN_MAX_BODY_BYTES"),
 ]
 
 
-@pytest.mark.parametrize("name,nearest", TYPOS)
-def test_an_unknown_variable_is_one_warning_with_the_nearest_name_and_without_the_value(make_broker, name, nearest):
+@pytest.mark.parametrize("name,intended", TYPOS)
+def test_a_misspelled_variable_stops_the_start_without_showing_its_value(make_broker, name, intended):
+    broker = make_broker(**{name: SECRET})
+    assert f"write {intended}," in startup_error(broker)
+    assert SECRET not in broker.log()
+
+
+def test_an_unknown_variable_is_one_warning_with_the_nearest_name_and_without_the_value(make_broker):
+    name, nearest = "QUEEN_MAX_BODY", "QUEEN_MAX_BODY_BYTES"
     broker = make_broker(**{name: SECRET}).start()
     lines = [line for line in warnings(broker) if f"{name} " in line]
     log = broker.log()
