@@ -48,6 +48,7 @@ def test_a_size_without_a_clear_unit_is_refused(ctl, queue, size):
     assert "is not a size" in ctl.error("queue", "configure", queue, "--retention-bytes", size)
 
 
+@pytest.mark.full
 def test_every_range_in_the_reference_is_enforced(ctl):
     """Each option is given a value just outside its range, in the first example of its command."""
     tried = 0
@@ -170,7 +171,7 @@ def test_no_question_is_asked_with_yes_or_if_nothing_can_go(ctl, node, queue):
 def test_a_manifest_with_a_lower_limit_says_what_it_removes_and_asks(ctl, node, queue, tmp_path):
     push_numbered(node, queue, 5)
     manifest = tmp_path / "queue.yaml"
-    manifest.write_text(f"kind: Queue\nname: {queue}\noptions: {{retentionMessages: 2, maxDeadLetters: null}}\n")
+    manifest.write_text(f"kind: Queue\nname: {queue}\noptions: {{retentionMessages: 2}}\n")
     apply, amount = ("apply", "--file", str(manifest)), "retentionMessages of 2 removes 3 of 5 messages now"
 
     assert amount in ctl.on_terminal(*apply, "--dry-run")

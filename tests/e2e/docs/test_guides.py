@@ -26,7 +26,7 @@ TOURS = {
         **BOTH_LANGUAGES,
         "reference/streams.md": 6,
         "guides/controls.md": 5,
-        "guides/queenctl.md": 7,
+        "guides/queenctl.md": 8,
         "guides/pacing.md": 3,
     },
     "python": {**BOTH_LANGUAGES, "guides/streams.md": 1},

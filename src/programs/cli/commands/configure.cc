@@ -30,9 +30,7 @@ std::optional<Request> retention_preview_request(const std::string& queue, JsonV
   bool can_remove = false;
   for (const auto& [name, value] : options.fields()) {
     if (std::ranges::count(kRemovingOptions, name) == 0) continue;
-    const std::string off = name == "retentionEnabled" ? "false" : "0";
-    parameters.push_back(
-        fmt::format("{}={}", name, value.is_null() ? off : percent_encode_name(value.text())));
+    parameters.push_back(fmt::format("{}={}", name, percent_encode_name(value.text())));
     can_remove = can_remove || !value.is_nothing();
   }
 
