@@ -27,6 +27,10 @@ bool concerns(const MixedModel::Request& request, const PartitionName& where) {
          (partition.empty() || where.partition.empty() || partition == where.partition);
 }
 
+bool names_partition(const MixedModel::Request& request) {
+  return !request.where.partition.empty();
+}
+
 bool lacks_history(const std::vector<RetentionRules>& rules) {
   return !std::ranges::all_of(rules, &RetentionRules::history);
 }
@@ -37,6 +41,7 @@ MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
     : harness_(&harness), state_(empty_state(plan)) {
   avro_ = plan.avro;
   shape_ = plan.shape;
+  lake_option_ = plan.lake_option;
   has_limits_ = plan.has(Theme::limits);
   for (const MixedPlan::Queue& queue : plan.queues)
     for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
@@ -247,6 +252,37 @@ void MixedModel::notice_deletions(const NodeState& next) {
   }
 }
 
+// Under `--lake`, only force may cost the table a message.
+void MixedModel::left_unmirrored(Message& message, bool forced) {
+  if (lake_option_ && state_.upgraded && !forced) {
+    message.awaited = true;
+    return count(MixedEvent::remnant_mirrored);
+  }
+  message.lost = true;
+}
+
+// Marks the partition's awaited messages as lost if something may have ended their wait since the last state.
+void MixedModel::excuse_awaited(const PartitionName& where, const QueueState& queue, std::int64_t time_us) {
+  using enum Request::Kind;
+  if (!lake_option_) return;
+  const bool by_force = is_open(give_up, where) || is_open(forced_deletion, where, names_partition);
+  std::int64_t hold_us = INT64_MAX;
+  for (const Request& request : requests_)
+    if (request.kind == configure && request.where.queue == where.queue && request.retention.hold_us > 0)
+      hold_us = std::min(hold_us, request.retention.hold_us);
+
+  // Messages that wait together may end their wait a sixteenth early. An erasure that is repeated after a
+  // restore takes a remnant whole.
+  const auto excuse = [&](Message& message) {
+    const bool has_waited = time_us - message.ts_us >= hold_us - hold_us / 16;
+    const bool may_end = by_force || has_waited || (restored_ && is_open(erase, where));
+    if (message.awaited && message.ts_us >= queue.pointer.t_end && may_end) message.lost = true;
+  };
+  Partition& known = partitions_.at(where);
+  for (auto& [offset, message] : known.messages) excuse(message);
+  for (auto& [offset, message] : known.deleted) excuse(message);
+}
+
 // `queue` is the state in which the partition is gone.
 void MixedModel::forget_partition(const PartitionName& where, const QueueState& queue) {
   Trace& trace = harness_->trace;
@@ -261,9 +297,9 @@ void MixedModel::forget_partition(const PartitionName& where, const QueueState& 
   Partition& known = partitions_.at(where);
   for (auto& [offset, message] : known.messages) {
     const bool is_retained = old_queue.mirrored && offset >= old.start;
-    if (is_retained && message.ts_us >= old_queue.pointer.t_end) message.lost = true;
     const bool may_be_removed =
         is_open(Request::Kind::erase, where) || is_open(Request::Kind::forced_purge, where);
+    if (is_retained && message.ts_us >= old_queue.pointer.t_end) left_unmirrored(message, may_be_removed);
     if (is_retained && message.ts_us >= queue.pointer.t_end && !forced && !may_be_removed)
       trace.violate("only force removes what the sink has not committed", "{}", name_of(where, offset));
     known.deleted.emplace_back(offset, message);
@@ -346,7 +382,7 @@ bool MixedModel::left_history(const PartitionName& where, const QueueState& queu
   const auto found = messages(where).find(offset);
   if (found == messages(where).end()) return true;
   const auto& erasure = queue.partitions.at(where.partition).erasure;
-  return found->second.lost || was_passed_over(where.queue, found->second.ts_us) ||
+  return found->second.lost || found->second.awaited || was_passed_over(where.queue, found->second.ts_us) ||
          (erasure && std::cmp_less(offset, erasure->end_offset)) ||
          found->second.ts_us < std::max(queue.pointer.expired_before, queue.options.purged_before);
 }
@@ -373,6 +409,15 @@ std::int64_t MixedModel::first_owed(const PartitionName& where, const std::strin
 std::int64_t MixedModel::oldest_unmirrored_us(const PartitionName& where) const {
   const QueueState& queue = state_.queues.at(where.queue);
   if (!queue.mirrored) return INT64_MAX;
+
+  std::int64_t awaited_us = INT64_MAX;
+  each_for_table(where.queue, [&](const RowId& id, const Message& message) {
+    if (std::get<0>(id) == where.partition && message.awaited && !message.lost &&
+        message.ts_us >= queue.pointer.t_end)
+      awaited_us = std::min(awaited_us, message.ts_us);
+  });
+  if (awaited_us != INT64_MAX) return awaited_us;
+
   const auto retained =
       std::ranges::subrange(messages(where).lower_bound(state_.at(where).start), messages(where).end());
   for (const auto& [offset, message] : retained)
@@ -436,6 +481,7 @@ void MixedModel::check_queue(const std::string& name, const QueueState& queue, c
       if ((offset >= change.old.start || change.old.has(offset)) && !now.has(offset) &&
           !was_cleaned(change, offset))
         check_removal(change, offset);
+    excuse_awaited(change.where, old, next.time_us);
     for (const auto& group : now.groups) check_debt(change, group.first);
     for (const auto& group : change.old.groups)
       if (!now.groups.contains(group.first)) check_debt(change, group.first);
@@ -484,7 +530,8 @@ void MixedModel::check_removal(const Change& change, std::int64_t offset) {
   // An unknown message was appended after the last state.
   const std::int64_t ts_us = found != messages(where).end() ? found->second.ts_us : state_.time_us;
   if (found != messages(where).end() && change.queue.mirrored && ts_us >= change.old_queue.pointer.t_end) {
-    partitions_.at(where).messages.at(offset).lost = true;
+    const bool forced = is_open(forced_purge, where) || is_open(erase, where);
+    left_unmirrored(partitions_.at(where).messages.at(offset), forced);
     count(MixedEvent::lost);
   }
   if (is_open(forced_purge, where)) return;
@@ -749,8 +796,8 @@ void MixedModel::denied(const PartitionName& where, std::int64_t offset, std::in
 void MixedModel::reported_lost(const std::string& queue, std::string_view error) {
   const auto has_gap = [&](const auto& partition) {
     const auto& [where, known] = partition;
-    const bool has_lost =
-        std::ranges::any_of(known.messages, [](const auto& one) { return one.second.lost; });
+    const bool has_lost = std::ranges::any_of(
+        known.messages, [](const auto& one) { return one.second.lost || one.second.awaited; });
     return where.queue == queue &&
            (has_lost || known.deleted_us >= 0 || std::ssize(known.messages) < state_.at(where).end);
   };

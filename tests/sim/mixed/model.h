@@ -41,6 +41,7 @@ class MixedModel {
       erase,
       deletion,         // of a partition, after the sink has committed it
       forced_deletion,  // of a partition or a queue
+      give_up,          // ends the wait of removed messages for the sink
       delete_group,
       redrive,
       configure,  // sets `retention`
@@ -58,6 +59,7 @@ class MixedModel {
     std::int64_t ts_us = 0;
     std::int64_t frame_bytes = 0;  // or its part of a stored batch
     bool lost = false;             // it left the log before the sink had committed it
+    bool awaited = false;          // it left its queue before that, and the log must keep it for the sink
     bool copied = false;           // into a dead letter, which has the time of the failure instead
   };
   // A message that was removed before any node could read it is missing.
@@ -126,7 +128,8 @@ class MixedModel {
   // Returns whether an operator's command may have ended a lease since this log time. An empty partition
   // means any.
   bool may_end_lease(const PartitionName& where, const std::string& group, std::int64_t since_us) const;
-  // Returns the timestamp of the oldest retained message that the sink has yet to commit, or INT64_MAX.
+  // Returns the timestamp of the oldest retained or awaited message that the sink has yet to commit, or
+  // INT64_MAX.
   std::int64_t oldest_unmirrored_us(const PartitionName& where) const;
   // Returns how many more records the table lacks than the sink reports, as of the last check_table().
   std::int64_t unreported_losses(const std::string& queue) const;
@@ -198,6 +201,8 @@ class MixedModel {
   bool covers(const store::ErasureRow& erasure, const Record& record) const;
   bool left_history(const PartitionName& where, const QueueState& queue, std::int64_t offset) const;
 
+  void left_unmirrored(Message& message, bool forced);
+  void excuse_awaited(const PartitionName& where, const QueueState& queue, std::int64_t time_us);
   void forget_partition(const PartitionName& where, const QueueState& queue);
   // Visits the messages of the queue's name that neither an erasure nor the table's retention has removed.
   void each_for_table(const std::string& queue, FunctionRef<void(const RowId&, const Message&)> visit) const;
@@ -219,7 +224,7 @@ class MixedModel {
 
   Harness* harness_;
   NodeState state_;
-  bool avro_ = false, has_limits_ = false;
+  bool avro_ = false, has_limits_ = false, lake_option_ = false;
   std::string shape_;
   bool restored_ = false;
   std::int64_t booted_us_ = 0;  // wall time, of a restored node

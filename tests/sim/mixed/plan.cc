@@ -292,6 +292,24 @@ void add_failed_sync(Rng& rng, HistoryPlan& plan) {
                          .variant = static_cast<std::uint32_t>(PowerLoss::clean)});
 }
 
+// The sink has the defaults of `--lake`. Messages expire and queues are deleted while it is behind, and it
+// may not even have found the queue.
+void add_lake_option(Rng& rng, MixedPlan& plan, sink::UnitSettings& sink) {
+  plan.lake_option = sink.holds = sink.all_queues = true;
+  sink.queues.clear();
+
+  if (!plan.has(Theme::names)) add_name_changes(rng, plan);
+  const auto story = rng.pick<ActorNames>({
+      {"expire-log", "stop-sink", "produce-many", "consume", "wait", "push", "await-removal"},
+      {"expire-jobs", "stop-sink", "push", "wait", "push", "await-removal", "push", "delete-queue"},
+      {"push", "await-mirror", "stop-sink", "produce-many", "delete-queue", "push", "recreate", "push"},
+      {"produce-many", "delete-queue"},
+      {"push", "stop-sink", "push", "delete-queue", "back-up", "erase", "push"},
+      {"expire-log", "stop-sink", "push", "recreate", "push", "give-up"},
+  });
+  plan.scripts.push_back(script_of(story, plan));
+}
+
 bool fills_disks(const HistoryPlan& plan) {
   if (!plan.cluster) return std::ranges::count(plan.faults, Fault::Kind::disk_full, &Fault::kind) > 0;
   return std::ranges::any_of(plan.cluster->faults, [](const ClusterFault& fault) {
@@ -398,6 +416,10 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   if (mirrored.empty()) plan.lake.sink.reset();
   if (Rng columns(seed, "mixed shapes"); plan.lake.sink && columns.chance(35))
     add_columns(columns, mixed, *plan.lake.sink->environment);
+  // `--lake` would also mirror the queues of connectors, whose lakes nobody continues after a restore.
+  const bool has_connectors = seed % 11 == 7;
+  if (Rng lake(seed, "mixed lake option"); plan.lake.sink && !has_connectors && lake.chance(25))
+    add_lake_option(lake, mixed, *plan.lake.sink->environment);
 
   if (Rng sync(seed, "mixed failed sync"); !plan.cluster && sync.chance(20)) add_failed_sync(sync, plan);
   if (plan.cluster) draw_lossless_recovery(seed, plan);
@@ -412,7 +434,7 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
         return fault.kind >= ClusterFault::Kind::rot && fault.kind <= ClusterFault::Kind::damaged_tails;
       });
   plan.mixed = std::move(mixed);
-  if (seed % 11 == 7) draw_postgres(plan);
+  if (has_connectors) draw_postgres(plan);
   return plan;
 }
 

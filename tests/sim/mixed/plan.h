@@ -67,6 +67,7 @@ struct MixedPlan {
   bool disks_fill = false;       // a fault leaves a volume without a free byte
   bool disks_return = false;     // see the function of this name
   bool disks_rot = false;        // a backup may have damage that its node has not noticed
+  bool lake_option = false;      // the sink is that of `--lake`, so the table must get every message
   bool avro = false;             // most values are Avro, and the sink decodes them
   std::string shape;  // of the first JSON values (models/shapes.h); empty if they have no further fields
 

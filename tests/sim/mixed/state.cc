@@ -6,6 +6,7 @@
 #include "machine/model/compaction.h"
 #include "machine/model/erasures.h"
 #include "machine/model/mirrors.h"
+#include "machine/model/row_lookup.h"
 #include "machine/model/topic.h"
 #include "machine/verify/check_state.h"
 #include "query/state/state_reads.h"
@@ -89,6 +90,7 @@ LakeState read_lake(const store::Store& rows, const std::string& queue, const La
   LakeState out;
   out.mirrored = !machine::sinks_mirroring(rows, kDefaultTenant, queue).empty() &&
                  machine::sink_row(rows, kDefaultTenant, machine::kErasureSyncKey);
+  out.has_remnants = store::kRemnantTotals.contains(rows, {kDefaultTenant, queue});
   if (!out.mirrored) return out;
 
   if (const auto pointer = machine::commit_pointer(rows, kDefaultTenant, queue, kMixedSink)) {
@@ -179,6 +181,7 @@ NodeState read_state(SimNode& node, const NodeState& earlier) {
   out.index = machine::applied_index(rows).value;
   out.time_us = machine::safe_time_us(rows);
   for (const auto& [name, queue] : earlier.queues) out.queues[name] = read_queue(rows, name, queue);
+  out.upgraded = machine::upgrade_complete(machine::detail::data_version(rows));
   out.has_timers = rows.rows(Keyspace::timers) > 0;
   out.has_staged = rows.rows(Keyspace::staged) > 0;
   out.redriving = store::kRedrives.count(rows, store::kRedrives.prefix(store::RedriveState::running), 1) > 0;

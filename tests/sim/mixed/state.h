@@ -79,6 +79,7 @@ struct LakeState {
   std::uint64_t records_lost = 0;  // or skipped
   bool has_unknown_loss = false;
   bool continuation_asked = false;
+  bool has_remnants = false;
 };
 
 struct QueueState : LakeState {
@@ -99,6 +100,7 @@ struct NodeState {
   std::uint64_t index = 0;   // of the last entry
   std::int64_t time_us = 0;  // its log time
   std::map<std::string, QueueState> queues;
+  bool upgraded = false;  // the cluster has the newest data version
   bool has_timers = false, has_staged = false, redriving = false;
 
   const PartitionState& at(const PartitionName& where) const {

@@ -24,6 +24,8 @@ class MixedRun {
         mirrored_(settings.sink ? settings.sink->environment->queues : std::vector<std::string>()) {
     for (const MixedPlan::Queue& queue : plan.queues)
       for (const std::string& partition : queue.partitions) partitions_.push_back({queue.name, partition});
+    if (plan.lake_option)
+      for (const MixedPlan::Queue& queue : plan.queues) mirrored_.push_back(queue.name);
   }
   // A node that stops runs the scheduler, and with it the tasks of clients.
   ~MixedRun() {
@@ -130,6 +132,7 @@ class MixedRun {
         return "the repeated erasure of " + where.partition;
       if (now.erasure && now.erasure->completed_at == 0) return "the erasure of " + where.partition;
       if (stage_.model.oldest_unmirrored_us(where) != INT64_MAX) return "the sink in " + where.partition;
+      if (state().queues.at(where.queue).has_remnants) return "the remnants of " + where.queue;
       if (stage_.model.exceeds_limit(where)) return "retention by count or size in " + where.partition;
       if (stage_.model.exceeds_dead_letter_bounds(where.queue)) return "the dead letters of " + where.queue;
     }
@@ -281,7 +284,7 @@ class MixedRun {
   Stage stage_;
   Auditor auditor_;
   Client& client_ = stage_.new_client();
-  const std::vector<std::string> mirrored_;
+  std::vector<std::string> mirrored_;
   std::vector<PartitionName> partitions_;
   int scripts_ = 0;                   // that are running
   std::optional<Patience> patience_;  // of the drain

@@ -88,6 +88,15 @@ Variables variables_of(const sink::SinkSettings& wanted) {
   out["QUEEN_S3_MAX_WINDOW_MS"] = std::to_string(unit.max_window_us / kUsPerMs);
   out["QUEEN_S3_SINK"] = unit.sink;
   out["QUEEN_S3_REGISTRY_URL"] = unit.registry.url;
+  if (!unit.holds) return out;
+
+  // Only `--lake` asks for the hold. What the URL implies is left to its defaults.
+  out["QUEEN_LAKE_DIR"] = fmt::format("s3://{}/{}", unit.bucket, unit.prefix);
+  for (const char* name : {"QUEEN_S3_QUEUES", "QUEEN_S3_BUCKET", "QUEEN_S3_PREFIX", "QUEEN_S3_START",
+                           "QUEEN_S3_FORMAT", "QUEEN_S3_TABLE", "QUEEN_S3_MAINTENANCE"})
+    out.erase(name);
+  out["QUEEN_S3_PATH_STYLE"] = unit.path_style ? "yes" : "no";
+  if (unit.columns == sink::ColumnMode::manual) out["QUEEN_S3_COLUMNS"] = "manual";
   return out;
 }
 
@@ -144,7 +153,8 @@ sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& w
   }
   if (sink::start_line(*settings->environment, settings->node, "t", "0").find(kSecret) != std::string::npos)
     trace.violate("settings round-trip", "the start line holds the secret key");
-  if (mistake != 0) expect_rejected(trace, variables, kInvalidSettings[mistake % kInvalidSettings.size()]);
+  if (mistake != 0 && !wanted.environment->holds)
+    expect_rejected(trace, variables, kInvalidSettings[mistake % kInvalidSettings.size()]);
   settings->environment->target_bytes = wanted.environment->target_bytes;
   settings->node.memory_bytes = wanted.node.memory_bytes;
   settings->node.unknown_schema_wait_us = wanted.node.unknown_schema_wait_us;

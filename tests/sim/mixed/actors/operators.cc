@@ -187,6 +187,15 @@ Task<void> delete_queue(Turn turn) {
   co_await order_removal(turn, "the deletion of a queue", request, std::move(body));
 }
 
+// As the routes do, it is sent only for a queue that has remnants.
+Task<void> give_up_remnants(Turn turn) {
+  if (!turn.queue().has_remnants) co_return;
+  const Request request{Request::Kind::give_up, {turn.where.queue, ""}};
+  machine::RemnantReleaseCommand body{.queue = turn.where.queue, .force = true};
+  const auto result = co_await order_removal(turn, "giving up remnants", request, std::move(body));
+  if (result && result->outcome.given_up > 0) turn.count(MixedEvent::remnant_given_up);
+}
+
 Task<void> recreate_queue(Turn turn, QueueKind kind) {
   co_await delete_queue(turn);
   co_await create_queue(turn, kind);
@@ -284,6 +293,7 @@ constexpr Actor kOperators[] = {
     {"delete-any-group", 3, delete_any_group, Theme::names},
     {"delete-partition", 2, delete_partition, Theme::names},
     {"delete-queue", 1, delete_queue, Theme::names},
+    {"give-up", 1, give_up_remnants, Theme::names},
     {"recreate", 2, recreate_as_any_kind, Theme::names},
     {"recreate-keyed", 0, [](Turn turn) { return recreate_queue(turn, QueueKind::keyed); }, Theme::names},
 };

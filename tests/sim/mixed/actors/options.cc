@@ -223,6 +223,7 @@ constexpr Actor kConfigurers[] = {
     {"hold-for-sink", 1,
      [](Turn turn) { return configure_retention(turn, {.all_us = kSecondUs, .held = true}); }},
     {"expire-log", 0, [](Turn turn) { return configure_retention(turn, {.all_us = kSecondUs}); }},
+    {"expire-jobs", 0, [](Turn turn) { return change_numbers(turn, {{"maxWaitTimeSeconds", 1}}); }},
     {"keep-three", 0, [](Turn turn) { return configure_retention(turn, {.messages = 3}); }},
     {"keep-all", 0, [](Turn turn) { return configure_retention(turn, {}); }},
     {"encrypt", 2, toggle_encryption},
