@@ -33,6 +33,9 @@ struct Filter {
 
 std::optional<Filter> parse_filter(std::string_view text) {
   Filter filter;
+  // The audit log is a record and no diagnostic, so only an item that names it changes its level.
+  filter.per_target["audit"] = LogLevel::info;
+
   while (!text.empty()) {
     const auto comma = text.find(',');
     const std::string item = trim(text.substr(0, comma));

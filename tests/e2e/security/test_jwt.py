@@ -184,6 +184,14 @@ def test_admin_calls_are_audited_without_the_token(node):
     assert SECRET not in log
 
 
+@pytest.mark.parametrize("level, audited", [("error", True), ("info,audit=error", False)])
+def test_only_a_level_that_names_the_audit_log_silences_it(make_broker, level, audited):
+    broker = make_broker(LOG_LEVEL=level).start()
+    assert broker.post("/api/v1/configure", {"queue": "q"}).ok
+    broker.terminate()
+    assert (" audit: queue_configured" in broker.log()) == audited
+
+
 def audit_fields(broker, marker: str) -> dict[str, str]:
     """Returns the decoded fields of the audit line that contains `marker`. A repeated field is an error."""
     [line] = wait_until(
