@@ -393,7 +393,10 @@ std::string Contract::check_target(const Target& target, const machine::AckComma
   for (const std::size_t item : target.items) {
     Expected want;
     const auto offset = offsets.find(item);
-    if (offset != offsets.end())
+    const AckStatus status = ack.items[item].status;
+    if (offset != offsets.end() && !live && (status == AckStatus::failed || status == AckStatus::dlq))
+      want.error = "no live lease";
+    else if (offset != offsets.end())
       want.dlq = ack.items[item].status != AckStatus::completed &&
                  std::find(settled.dead_lettered.begin(), settled.dead_lettered.end(), offset->second) !=
                      settled.dead_lettered.end();

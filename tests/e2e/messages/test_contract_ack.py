@@ -227,11 +227,13 @@ def test_an_expired_lease_is_fenced_and_a_bare_ack_is_not(broker, clock):
     assert ids_of(broker.pop("q", "p")) == ["c"]
 
 
-def test_a_bare_nack_without_a_lease_does_nothing(broker, clock):
+@pytest.mark.parametrize("status", ["failed", "dlq"])
+def test_a_failure_without_a_live_lease_is_told_that_it_does_not_count(broker, clock, status):
     got = leased(broker, leaseSeconds=1)
     clock.advance(1.1)
-    row = ack_by_id(broker, got, [("a", "dlq")], lease=NO_LEASE)[0]
-    assert row["success"] is True
+    row = ack_by_id(broker, got, [("a", status)], lease=NO_LEASE)[0]
+    assert row["success"] is False
+    assert "no live lease" in row["error"]
     assert row["dlq"] is False
     assert ids_of(broker.pop("q", "p")) == list(IDS)
     assert message_counts(broker)["deadLetter"] == 0

@@ -17,6 +17,9 @@ namespace {
 constexpr std::string_view kBadLease = "invalid or expired lease";
 constexpr std::string_view kUnresolvable =
     "transaction is unresolvable, already committed, or acknowledgment is stale";
+constexpr std::string_view kNotLeased =
+    "the message has no live lease, so its failure is not counted and it gets no dead letter; it will be "
+    "delivered again, and can fail under that lease";
 constexpr std::string_view kNoCopy =
     "the dead letters were not all copied from the log or the lake; repeat the acknowledgment, with fewer "
     "messages";
@@ -251,7 +254,8 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
 }
 
 // Sets the outcome of each ack item. An item succeeds if its message was found after the cursor, succeeds as
-// a no-op if it completes a message again, and fails otherwise.
+// a no-op if it completes a message again, and fails otherwise. Without a live lease a failure has no effect,
+// so it fails too.
 void set_item_outcomes(const AckContext& context, const AckTarget& target, const ItemOffsets& offsets,
                        const Settlement& settlement) {
   std::vector<std::size_t> unresolved;
@@ -259,15 +263,19 @@ void set_item_outcomes(const AckContext& context, const AckTarget& target, const
     if (!offsets[i]) unresolved.push_back(i);
   const std::vector<bool> finished =
       unresolved.empty() ? std::vector<bool>() : finished_before(context.cycle, target, unresolved);
+  const bool leased = lease_live(target.cursor, context.cycle.now);
 
   for (std::size_t i = 0; i < offsets.size(); ++i) {
     const AckItem& item = context.ack.items[target.items[i]];
     AckItemOutcome& out = context.out.items[target.items[i]];
     out.lease_released = settlement.released;
-    out.success = offsets[i].has_value();
+    const bool is_failure = item.status == AckStatus::failed || item.status == AckStatus::dlq;
+    out.success = offsets[i] && (leased || !is_failure);
     if (out.success)
       out.dlq = item.status != AckStatus::completed &&
                 std::ranges::binary_search(settlement.dead_lettered, *offsets[i], {}, &ResolvedAck::offset);
+    else if (offsets[i])
+      out.error = kNotLeased;
     else if (!finished[i])
       out.error = kUnresolvable;
     else if (item.status == AckStatus::completed)
