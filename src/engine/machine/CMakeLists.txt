@@ -37,6 +37,7 @@ queen_add_module(machine
   model/effects.cc
   model/encryption.cc
   model/mirrors.cc
+  model/missing_labels.cc
   model/numbered_topic.cc
   model/out_of_line.cc
   model/queue_options.cc

@@ -1,5 +1,6 @@
 #include "request/derived_labels.h"
 
+#include "machine/model/missing_labels.h"
 #include "machine/model/queue_labels.h"
 #include "query/state/state_reads.h"
 
@@ -39,6 +40,18 @@ void withhold_labels(machine::Command& command, const auth::Rights& rights, brok
       !machine::upgrade_complete(
           static_cast<std::uint32_t>(machine::detail::data_version(broker.queries().state().rows().read()))))
     command.withheld_labels.clear();
+}
+
+void withhold_missing_labels(machine::Command& command, broker::Broker& broker) {
+  const auto view = broker.queries().state().rows().read();
+  if (!machine::upgrade_complete(static_cast<std::uint32_t>(machine::detail::data_version(view)))) return;
+
+  std::string_view previous;
+  each_implicit_queue(command, [&](std::string_view queue) {
+    if (std::exchange(previous, queue) == queue) return;
+    if (const auto labels = machine::missing_labels(view, command.tenant, queue))
+      command.withheld_labels.emplace(queue, *labels);
+  });
 }
 
 machine::WithheldLabels withheld_labels(const auth::Rights& rights, std::string_view queue) {

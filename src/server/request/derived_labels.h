@@ -17,6 +17,10 @@ namespace queen::request {
 // Sets Command::withheld_labels for every queue that the command could create.
 void withhold_labels(machine::Command& command, const auth::Rights& rights, broker::Broker& broker);
 
+// The same for a command of a connector, which gives a queue no label that it lacks, or lacked when it was
+// deleted.
+void withhold_missing_labels(machine::Command& command, broker::Broker& broker);
+
 // Returns the labels of the name for which the caller has no grant.
 machine::WithheldLabels withheld_labels(const auth::Rights& rights, std::string_view queue);
 

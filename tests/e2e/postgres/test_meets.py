@@ -645,6 +645,22 @@ def test_a_sink_writes_the_plaintext_of_an_encrypted_queue(make_broker, shop):
     assert envelopes.files_with(broker, secret) == []
 
 
+@pytest.mark.parametrize("kind", ["source", "sink"])
+def test_a_connector_gives_a_deleted_queue_no_label_that_it_lacked(broker, shop, kind):
+    configure(broker, "orders", namespace="other")
+    if kind == "source":
+        start_source(broker, shop)
+    else:
+        put_connector(broker, "out", sink_of(shop))
+        wait_phase(broker, "out", "running")
+
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    insert(shop, 1, 1)
+
+    described = wait_until(lambda: broker.get("/api/v1/resources/queues/orders"), lambda response: response.ok)
+    assert not described.json()["namespace"]
+
+
 def test_a_source_goes_on_encrypting_after_its_queue_is_deleted(make_broker, shop):
     broker = make_broker(QUEEN_ENCRYPTION_KEY=secrets.token_hex(32)).start()
     secret = secrets.token_hex(8)

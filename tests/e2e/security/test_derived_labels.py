@@ -131,6 +131,23 @@ def test_no_way_of_creating_a_queue_gives_it_a_foreign_task(node, admin, shop, r
     assert labels_of(admin, f"{shop}.billing") == (shop, None)
 
 
+@pytest.mark.parametrize("then_by_admin", [False, True])
+def test_a_timer_gives_a_deleted_queue_no_label_that_it_lacked(make_broker, clock, then_by_admin):
+    node = make_broker(**HMAC_SETTINGS).start()
+    admin = Caller(node.port, ADMIN)
+    eve = Caller(node.port, token_with(on("a.*", "all"), {"timers": "a.*", "ops": ["write"]}))
+    timer = {"op": "schedule", "queue": "a.billing", "timerKey": "k", "delayMs": 100_000, "txn": "x", "payload": "MTEx"}
+    eve.ok("timers", [timer])
+    eve.ok("resources/queues/a.billing", None, "DELETE")
+    if then_by_admin:
+        admin.ok("timers", [timer])
+
+    clock.advance(101)
+
+    wait_until(lambda: admin.call("resources/queues/a.billing").succeeded)
+    assert labels_of(admin, "a.billing") == ("a", "billing" if then_by_admin else None)
+
+
 def test_a_follower_forwards_which_labels_are_withheld(work):
     with contextlib.closing(Cluster(work)) as cluster:
         for member in cluster:

@@ -10,6 +10,7 @@ from test_kafka_grants import TOPIC_REFUSED, create, log_in
 from test_kafka_login import logged_in
 from tokens import HMAC_SETTINGS, token
 from twin_calls import Caller
+from waiting import wait_until
 
 ADMIN = token(role="admin", sub="root")
 DEVICE = [
@@ -62,6 +63,22 @@ def test_the_pop_of_one_partition_does_not_keep_a_kafka_group_from_the_others(no
         consumer.commit(offsets=[TopicPartition("t", 1, 1)], asynchronous=False)
         assert consumer.committed([TopicPartition("t", 1)])[0].offset == 1
     assert device.call(own_partition).status == 409
+
+
+def test_redriven_messages_are_dead_letters_again_when_a_kafka_group_takes_their_name(node, admin):
+    with log_in(bootstrap_of(node), ADMIN) as connection:
+        assert not create(connection, b"number")
+        admin.ok("push", {"items": [{"queue": "t", "partition": "1", "payload": 1, "transactionId": "x"}]})
+        popped = admin.ok("pop/queue/t/partition/1?consumerGroup=billing&subscriptionMode=all")
+        failure = {"transactionId": "x", "status": "dlq", "consumerGroup": "billing"}
+        admin.ok("ack", failure | {"partitionId": popped["partitionId"]})
+        assert admin.ok("redrives", {"queue": "t"})["total"] == 1
+        wait_until(lambda: not admin.ok("dlq?queue=t")["messages"])
+
+        commit = dict(group_id=b"billing", topics=[dict(name=b"t", partitions=[{}])])
+        assert not error_codes(call(connection, "OffsetCommit", 2, **commit))
+
+    assert [message["transactionId"] for message in admin.ok("dlq?queue=t")["messages"]] == ["x"]
 
 
 # ---- A lease names its group ----

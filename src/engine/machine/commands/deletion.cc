@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "machine/model/missing_labels.h"
 #include "machine/model/system_namespaces.h"
 #include "machine/model/tenant_rows.h"
 #include "machine/plan/consume/redriven.h"
@@ -18,6 +19,8 @@ static_assert(kDefaultBounds.deletion_rows <= kDeleteChunkRowsMax);
 // because the next step never comes if the node that submits the steps stops.
 constexpr std::int64_t kClosedUs = 5'000'000;
 
+constexpr std::string_view kGroupDeleted = "the group was deleted before it completed the redriven message";
+
 std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std::string_view queue,
                                   std::size_t limit) {
   std::vector<Uuid> ids;
@@ -28,17 +31,27 @@ std::vector<Uuid> dead_letters_of(const View& view, std::string_view tenant, std
   return ids;
 }
 
-// Records whether a queue that is being deleted is encrypted, for the next queue of its name.
-void pass_on_encryption(Cycle& cycle, const std::string& tenant, const std::string& queue, bool encrypted) {
-  if (!upgrade_complete(static_cast<std::uint32_t>(data_version(cycle.view)))) return;
-  if (encrypted == store::kKv.contains(cycle.view, {tenant, kEncryptedNamespace, queue})) return;
-  if (!encrypted) return cycle.emit(KvDelete{tenant, std::string(kEncryptedNamespace), queue});
+// Sets the KV row of a queue's name in a system namespace, or removes it if there is no value.
+void set_row_of_name(Cycle& cycle, const std::string& tenant, std::string_view ns, const std::string& queue,
+                     const std::optional<std::string>& value) {
+  const auto old = store::kKv.get(cycle.view, {tenant, ns, queue});
+  if (old ? value && old->value == *value : !value) return;
+  if (!value) return cycle.emit(KvDelete{tenant, std::string(ns), queue});
 
   store::KvRow row;
-  row.value = "true";
+  row.value = *value;
   row.version = cycle.allocate_kv_version();
   row.created = row.updated = cycle.now;
-  cycle.emit(KvPut{tenant, std::string(kEncryptedNamespace), queue, std::move(row)});
+  cycle.emit(KvPut{tenant, std::string(ns), queue, std::move(row)});
+}
+
+// Records what the next queue of the name inherits from a queue that is being deleted.
+void pass_on_to_name(Cycle& cycle, const std::string& tenant, const std::string& queue, bool encrypted) {
+  if (!upgrade_complete(static_cast<std::uint32_t>(data_version(cycle.view)))) return;
+  set_row_of_name(cycle, tenant, kEncryptedNamespace, queue,
+                  encrypted ? std::optional<std::string>("true") : std::nullopt);
+  set_row_of_name(cycle, tenant, kUnlabeledNamespace, queue,
+                  missing_labels_to_keep(cycle.view, tenant, queue));
 }
 
 // Returns the first `limit` keys that the purge must remove from a table of tenants.
@@ -179,7 +192,7 @@ QueueDeleteOutcome plan(Cycle& cycle, const Command& command, const QueueDeleteC
   const std::uint64_t queue = store::queue_hash(command.tenant, body.queue);
 
   if (pids.size() <= pids_max && dead_letters.size() + pids.size() <= step) {
-    pass_on_encryption(cycle, command.tenant, body.queue, row->encryption_enabled);
+    pass_on_to_name(cycle, command.tenant, body.queue, row->encryption_enabled);
     cycle.hints.reopen(queue);
     prepare_removal(cycle, pids);
     cycle.emit(QueueDelete{command.tenant, body.queue});
@@ -228,7 +241,8 @@ GroupDeleteOutcome plan(Cycle& cycle, const Command& command, const GroupDeleteC
   for (std::size_t i = 0; i < count; ++i) {
     const auto cursor = store::cursor_of(cycle.view, pids[i], body.group);
     if (!cursor) continue;
-    if (cursor->redrive) rows_left -= return_redriven(cycle, command, pids[i], body.group, rows_left);
+    if (cursor->redrive)
+      rows_left -= return_redriven(cycle, command, pids[i], body.group, kGroupDeleted, rows_left);
     if (rows_left == 0) {
       out.resume_from = pids[i].value;
       return out;

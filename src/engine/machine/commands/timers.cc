@@ -21,15 +21,17 @@ std::int64_t saturating_add(std::int64_t at, std::int64_t delay) {
 }
 
 // A timer creates its queue when it fires, and by then nothing says which labels its sender may give. So a
-// queue that must not get all of them is created now.
-void create_queue_without_labels(Cycle& cycle, const Command& command, const std::string& queue) {
-  if (!command.withheld_labels.contains(queue) || queue_row(cycle.view, command.tenant, queue)) return;
+// queue that must not get all of them is created now, as is one that would lack those of a deleted queue.
+void decide_labels(Cycle& cycle, const Command& command, const std::string& queue) {
+  if (queue_row(cycle.view, command.tenant, queue)) return;
+  if (!command.withheld_labels.contains(queue) && !missing_labels(cycle.view, command.tenant, queue)) return;
+
   const Uuid uuid = derived_uuid(command.request_id, "timer queue " + queue, 0);
   cycle.emit(QueueUpsert{command.tenant, queue, implicit_queue(cycle, command, queue, uuid)});
 }
 
 TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op) {
-  create_queue_without_labels(cycle, command, op.queue);
+  decide_labels(cycle, command, op.queue);
   const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   store::TimerRow row;
   row.partition = op.partition;

@@ -30,11 +30,13 @@ inline constexpr std::string_view kRestoreNamespace = "queen-restore";
 inline constexpr std::string_view kAccessNamespace = "_access";
 inline constexpr std::string_view kConnectorsNamespace = "_postgres";
 inline constexpr std::string_view kEncryptedNamespace = "_encrypted";
+inline constexpr std::string_view kUnlabeledNamespace = "_unlabeled";
 inline constexpr std::string_view kProxyMetaNamespace = "px.meta";
 inline constexpr std::string_view kProxyDirectoryNamespace = "px.directory";
 inline constexpr std::string_view kProxyChangesNamespace = "px.changes";
 inline constexpr std::string_view kProxyUsageNamespace = "px.usage";
 inline constexpr std::string_view kProxySinksNamespace = "px.s3sinks";
+inline constexpr std::string_view kProxySlugsNamespace = "px.slugs";
 inline constexpr std::string_view kPlacementNamespace = "placement";
 
 // Who may use a KV namespace through the HTTP API. The caller must also pass the usual checks of the route
@@ -130,12 +132,15 @@ inline constexpr std::array kSystemNamespaces{
                     .on_erase = store::OnErase::reported},
     // The names of the queues that were encrypted when they were deleted (model/encryption.h).
     SystemNamespace{.name = kEncryptedNamespace},
+    // The labels that deleted queues lacked (model/missing_labels.h).
+    SystemNamespace{.name = kUnlabeledNamespace},
     detail::in_reserved_tenant(kProxyMetaNamespace),       // this KV namespace has only two rows
     detail::in_reserved_tenant(kProxyDirectoryNamespace),  // has a KV row for each tenant, user and API key
     detail::in_reserved_tenant(kProxyChangesNamespace),    // this KV namespace has at most 256 rows
     // This KV namespace has a row for each tenant and period of usage, until the period is old.
     detail::in_reserved_tenant(kProxyUsageNamespace),
     detail::in_reserved_tenant(kProxySinksNamespace),  // has a KV row for each tenant's S3 sink
+    detail::in_reserved_tenant(kProxySlugsNamespace),  // has a KV row for each deleted cluster with roles
     detail::in_reserved_tenant(kPlacementNamespace),   // this KV namespace has only one row
 };
 static_assert(std::ranges::count(kSystemNamespaces, store::OnErase::removed, &SystemNamespace::on_erase) == 0,

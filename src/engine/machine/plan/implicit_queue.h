@@ -3,6 +3,7 @@
 
 #include "machine/model/commands.h"
 #include "machine/model/encryption.h"
+#include "machine/model/missing_labels.h"
 #include "machine/model/queue_labels.h"
 #include "machine/plan/cycle.h"
 
@@ -18,7 +19,10 @@ inline store::QueueRow implicit_queue(const Cycle& cycle, const Command& command
   row.encryption_enabled = is_encrypted(cycle.view, command.tenant, queue);
 
   const auto found = command.withheld_labels.find(std::string(queue));
-  const WithheldLabels withheld = found != command.withheld_labels.end() ? found->second : WithheldLabels();
+  WithheldLabels withheld = found != command.withheld_labels.end() ? found->second : WithheldLabels();
+  if (std::holds_alternative<TimerFireCommand>(command.body))
+    withheld = missing_labels(cycle.view, command.tenant, queue).value_or(WithheldLabels());
+
   QueueLabels labels = labels_of_name(queue);
   if (!withheld.namespace_name) row.namespace_name = std::move(labels.namespace_name);
   if (!withheld.task) row.task = std::move(labels.task);

@@ -304,6 +304,51 @@ TEST_F(Redrive, AKafkaGroupGetsNoDeadLetterOfTheEntryThatCreatesIt) {
   EXPECT_EQ(node.dead_letters(), 6U);
 }
 
+// The group `g` pops only the partition `p`, and has redriven its first `count` messages.
+class RedriveOfOnePartition : public Redrive {
+ protected:
+  void fail_and_redrive(std::uint32_t count) {
+    PopCommand pinned = node.pop_command(count);
+    pinned.group = "g";
+    pinned.partition = "p";
+    pinned.subscription.mode = Subscription::Mode::all;
+    node.one<PopOutcome>(pinned);
+
+    AckCommand acks{"g", {}, {}};
+    std::vector<Uuid> failed;
+    for (std::uint32_t i = 0; i < count; ++i) {
+      acks.items.push_back(node.ack_item(pid, std::to_string(i), AckStatus::dlq, node.last_lease));
+      failed.push_back(acks.items.back().dlq_id);
+    }
+    node.one<AckOutcome>(acks);
+    redrive(failed);
+    ASSERT_EQ(node.dead_letters(), 5U);
+  }
+  void commit_as_kafka_group() {
+    TransactionCommand commit;
+    commit.positions.push_back(kafka_position("q", 0, "g", 0, ""));
+    node.run({node.command(commit)});
+  }
+  bool is_kafka_group() { return store::group_of(node.store, kTenant, "q", "g")->commits_offsets(); }
+};
+
+TEST_F(RedriveOfOnePartition, AKafkaGroupThatTakesTheNameMakesThemDeadLettersAgain) {
+  fail_and_redrive(3);
+  commit_as_kafka_group();
+  EXPECT_TRUE(is_kafka_group());
+  EXPECT_FALSE(store::cursor_of(node.store, pid, "g")->redrive);
+  EXPECT_EQ(node.dead_letters(), 8U);
+}
+
+TEST_F(RedriveOfOnePartition, AKafkaGroupIsRefusedIfTheyAreTooManyForOneCommand) {
+  fail_and_redrive(3);
+  node.bounds.deletion_rows.shrink_to(2);
+  commit_as_kafka_group();
+  EXPECT_FALSE(is_kafka_group());
+  EXPECT_EQ(waiting(), 3U);
+  EXPECT_EQ(node.dead_letters(), 5U);
+}
+
 TEST_F(Redrive, PurgeDropsTheMessagesInSteps) {
   redrive_many();
   EXPECT_EQ(pop(2000), Range(0, 999));

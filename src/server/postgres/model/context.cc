@@ -1,6 +1,7 @@
 #include "postgres/model/context.h"
 
 #include "broker/pipeline/submit.h"
+#include "request/derived_labels.h"
 
 namespace queen::postgres {
 
@@ -32,6 +33,7 @@ Task<void> Context::pause(std::int64_t us) const {
 }
 
 Task<RequestResult<machine::Outcome>> Context::submit(machine::Command command) const {
+  request::withhold_missing_labels(command, broker);
   auto outcome = co_await return_to(executor, broker.writes().submit(std::move(command)));
   if (auto failure = broker::failure_of(outcome)) co_return *std::move(failure);
   co_return outcome;

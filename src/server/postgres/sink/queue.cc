@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "base/time_units.h"
 #include "query/state/state_reads.h"
+#include "request/derived_labels.h"
 
 namespace queen::postgres {
 namespace {
@@ -138,6 +139,7 @@ Task<ConnectorResult<SinkLease>> SinkQueue::pop(bool wait) {
 
   SinkLease lease{.id = body.lease_id, .response = {}, .partitions = {}};
   machine::Command command = context_.command(std::move(body));
+  request::withhold_missing_labels(command, context_.broker);
   const std::int64_t deadline_us = command.deadline_mono_us;
   broker::PopClient client{.cancelled = context_.stop, .consumer = {.name = "connector " + context_.name}};
   auto response = co_await return_to(

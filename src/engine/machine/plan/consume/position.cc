@@ -1,5 +1,6 @@
 // Plans cursor positions that a client sets explicitly in a transaction.
 #include "machine/plan/consume/pop.h"
+#include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
 
 namespace queen::machine::detail {
@@ -14,6 +15,37 @@ bool ensure_group(Cycle& cycle, const Command& command, const Position& position
   store::GroupRow row = new_group(cycle, position.group, uuid, position.subscription);
   if (position.kafka) row.kind = store::GroupKind::kafka;
   return register_group(cycle, {command.tenant, position.queue, position.group, std::move(row)});
+}
+
+// A group that has only popped single partitions is not registered, so a Kafka group can take its name. That
+// group reads only the log, and would never get the redriven messages that wait under the name. They become
+// dead letters again. Returns false, and rejects the command, if there are too many for one.
+bool return_redriven_of_name(Cycle& cycle, const Command& command, const Position& position) {
+  constexpr std::string_view kTaken = "a Kafka consumer group took the name of the redriven message's group";
+  const store::Group* group = store::group_of(cycle.view, command.tenant, position.queue, position.group);
+  if (group == nullptr || group->row) return true;
+
+  std::vector<Pid> waiting;
+  std::size_t cursors_left = cycle.view.cursor_count(group->id);
+  store::each_pid(cycle.view, group->queue, Pid{0}, [&](Pid pid) {
+    const auto cursor = cycle.view.cursor(pid, group->id);
+    if (cursor && cursor->redrive) waiting.push_back(pid);
+    return !cursor || --cursors_left > 0;
+  });
+
+  const std::size_t rows_max = cycle.bounds.deletion_rows;
+  std::size_t rows_left = rows_max;
+  for (const Pid pid : waiting)
+    rows_left -= return_redriven(cycle, command, pid, position.group, kTaken, rows_left);
+  if (rows_left > 0) return true;
+
+  cycle.reject(RequestError{
+      ErrorCode::conflict,
+      fmt::format(
+          "redriven messages that count as {} or more wait for group {} in {}, so a Kafka consumer group "
+          "cannot take its name; consume them, use another group id, or delete the group",
+          rows_max, position.group, position.queue)});
+  return false;
 }
 
 void delete_cursor(Cycle& cycle, Pid pid, const store::CursorRow& cursor, const std::string& group,
@@ -72,6 +104,7 @@ bool plan_position(Cycle& cycle, const Command& command, const Position& positio
   if (position.kafka &&
       cycle.reject(check_kafka_group(cycle.view, command.tenant, position.queue, position.group)))
     return true;
+  if (position.kafka && position.offset && !return_redriven_of_name(cycle, command, position)) return true;
 
   const std::uint64_t queue = store::queue_hash(command.tenant, position.queue);
   auto pid = store::pid_of(cycle.view, command.tenant, position.queue, position.partition);

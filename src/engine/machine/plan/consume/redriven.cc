@@ -206,7 +206,7 @@ std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::
 }
 
 std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
-                            std::size_t limit) {
+                            std::string_view error, std::size_t limit) {
   constexpr std::size_t kBytesPerRow = 1024;
   if (limit == 0) return 0;
 
@@ -219,7 +219,7 @@ std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const
                     .message_id = message.message_id,
                     .transaction_id = std::string(message.transaction_id),
                     .payload = Bytes(message.payload),
-                    .error = "the group was deleted before it completed the redriven message",
+                    .error = std::string(error),
                     // A dead letter belongs to a consumer group only if the group existed when it failed. It
                     // is backdated by 1 µs, so that it does not belong to a group that this same log entry
                     // recreates.

@@ -63,9 +63,9 @@ bool keep_redriven_copy(const View& view, store::DeadLetterRow& dead_letter);
 // them. Returns how many it deleted.
 std::size_t drop_redriven(Cycle& cycle, Pid pid, const SharedBytes& group, std::size_t limit);
 // Turns the messages that a group has queued for redelivery (redriven) back into ordinary dead letters.
-// Called when the group is deleted, because they may have no other copy. Handles up to `limit` messages and
-// returns how many; one with a large payload counts as several.
+// Called when the group can no longer get them, because they may have no other copy; `error` says why.
+// Handles up to `limit` messages and returns how many; one with a large payload counts as several.
 std::size_t return_redriven(Cycle& cycle, const Command& command, Pid pid, const SharedBytes& group,
-                            std::size_t limit);
+                            std::string_view error, std::size_t limit);
 
 }  // namespace queen::machine::detail
