@@ -5,6 +5,7 @@ queen_add_module(proxy
   settings.cc
   control/keys.cc
   control/provisioning.cc
+  control/retired_slugs.cc
   control/sinks.cc
   control/tenants.cc
   control/workspaces.cc

@@ -21,7 +21,7 @@ from harness import QUEENCTL, ROOT, new_session
 from kafka_support import kafka_env
 from login import PASSWORD, SESSION_SECRET
 from ports import free_port
-from proxy import start_proxies, start_proxy
+from proxy import Proxy, new_key, provision_body, start_proxies, start_proxy
 from requirements import require
 from test_kafka_login import logged_in
 from tokens import HMAC_SETTINGS, call, private_key, token
@@ -325,6 +325,22 @@ def test_an_id_token_gets_503_on_both_ports_while_the_provider_is_down(make_brok
     provider = Provider(tmp_path)
     proxy = start_proxy(make_broker(), **provider.settings)
     assert [call(port, provider.token()).status_code for port in (proxy, proxy.broker)] == [503, 503]
+
+
+def test_a_new_cluster_does_not_inherit_the_roles_of_a_deleted_one(make_broker, tmp_path):
+    proxy = start_proxy(make_broker(), **Provider(tmp_path).settings)
+    for slug in ("acme", "other"):
+        proxy.provision(slug)
+        proxy.cp_ok("DELETE", f"/tenants/{slug}", force="true")
+
+    proxy.provision("other")
+    refused = proxy.cp("POST", "/provision", provision_body("acme", new_key()))
+    assert refused.status_code == 409
+    assert "QUEEN_PROXY_OIDC_ROLES" in refused.text
+
+    proxy.broker.terminate()
+    proxy.broker.settings["QUEEN_PROXY_OIDC_ROLES"] = "sre=operator"
+    Proxy(proxy.broker.start()).wait_ready().provision("acme")
 
 
 def test_only_a_person_with_a_role_logs_in_to_kafka(make_broker, site):

@@ -2,6 +2,7 @@
 #include "auth/bearer.h"
 #include "base/time_units.h"
 #include "proxy/control/control.h"
+#include "proxy/control/retired_slugs.h"
 #include "request/names.h"
 
 namespace queen::proxy {
@@ -20,7 +21,8 @@ struct Ensured {
 // it, with a new id if it has none. A row that belongs to another tenant or workspace rejects the draft.
 class Draft {
  public:
-  Draft(const Context& context, Changes& changes) : context_(context), changes_(changes) {}
+  Draft(const Context& context, Changes& changes, MayInherit may_inherit = MayInherit::no)
+      : context_(context), changes_(changes), may_inherit_(may_inherit) {}
 
   Ensured<Tenant> tenant(const std::string& slug, const std::optional<Text>& name) {
     const auto found = context_.directory().tenant_by_slug(slug);
@@ -35,6 +37,7 @@ class Draft {
       reject(invalid_request(fmt::format("plan must be one of {}", initial_plan_codes())));
     const auto found = context_.directory().account_by_slug(slug);
     if (!found) {
+      if (const auto retired = take_slug(context_, changes_, slug, may_inherit_)) conflict(retired->error);
       const auto broker_tenant = context_.new_broker_tenant();
       if (!broker_tenant)
         reject(error_response(ErrorCode::unavailable, "no Raft group is ready for a new cluster; retry"));
@@ -110,6 +113,7 @@ class Draft {
 
   const Context& context_;
   Changes& changes_;
+  const MayInherit may_inherit_;
   std::optional<http::Response> rejection_;
 };
 
@@ -372,7 +376,7 @@ http::Response add_missing_plans(const Directory& directory, Changes& changes) {
 http::Response add_bootstrap_tenant(const Context& context, Changes& changes,
                                     const std::string& password_hash) {
   const ControlSettings& settings = context.settings.control;
-  Draft draft(context, changes);
+  Draft draft(context, changes, MayInherit::yes);
   const auto tenant = draft.tenant(settings.bootstrap_tenant, std::nullopt);
   const Workspace workspace =
       draft.workspace(tenant.row, settings.bootstrap_tenant, settings.bootstrap_plan).row;

@@ -1,6 +1,7 @@
 // The routes that suspend, purge and delete a tenant.
 #include "api/connector_hooks.h"
 #include "proxy/control/control.h"
+#include "proxy/control/retired_slugs.h"
 #include "request/names.h"
 
 namespace queen::proxy {
@@ -107,8 +108,12 @@ Task<http::Response> remove_some_rows(Services& proxy, std::string tenant_id) {
       co_await proxy.context.store->update([&](const Directory& directory, Changes& changes) {
         changes.remove = next_rows_to_remove(directory, tenant_id);
         workspace_ids.clear();
-        for (const DirectoryRow& row : changes.remove)
-          if (const auto* workspace = std::get_if<Workspace>(&row)) workspace_ids.push_back(workspace->id);
+        for (const DirectoryRow& row : changes.remove) {
+          const auto* workspace = std::get_if<Workspace>(&row);
+          if (workspace == nullptr) continue;
+          workspace_ids.push_back(workspace->id);
+          retire_slug(proxy.context, changes, workspace->slug);
+        }
         for (const std::string& id : workspace_ids) changes.other.push_back(remove_sink(id));
         return http::Response();
       });
