@@ -33,11 +33,13 @@ http::Verdict admit_user(const Services& proxy, http::Request& head, bool retrie
   auto stale = check_directory_fresh(proxy.context);
   if (stale && retried) return {.rejection = std::move(stale)};
   auto session = stale ? std::nullopt : proxy.sessions.of_request(head);
-  if (!session && !retried && !session_credential(head, proxy.context.settings.users).empty()) {
+  if (!session && !session_credential(head, proxy.context.settings.users).empty()) {
     // The session may have been started on a node whose directory is newer.
-    return {.wait = [&store = *proxy.context.store](UniqueFunction<void()> retry) {
-      store.catch_up_then(std::move(retry));
-    }};
+    if (!retried)
+      return {.wait = [&store = *proxy.context.store](UniqueFunction<void()> retry) {
+        store.catch_up_then(std::move(retry));
+      }};
+    if (auto behind = check_caught_up(proxy.context)) return {.rejection = std::move(behind)};
   }
   if (!session) return {.rejection = session_required_response()};
   auto principal = std::make_shared<SignedIn>();

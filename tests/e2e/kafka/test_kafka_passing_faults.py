@@ -5,12 +5,14 @@ import contextlib
 import pytest
 from confluent_kafka import Producer
 
+from cluster import Cluster
 from hostile import TOPIC, join_group, kafka_connections
 from kafka_support import bootstrap_of, kafka_env
 from node_load import lift_rate_limits, small_node
+from proxy import TenantClient, start_proxies
 from queue_ops import configure, payloads_of
 from schemas import call, error_codes
-from test_kafka_grants import OUT_OF_ORDER, create, log_in, produce
+from test_kafka_grants import OUT_OF_ORDER, Connection, create, log_in, produce
 from test_kafka_login import logged_in
 from tokens import HMAC_SETTINGS, bearer, token
 from waiting import wait_until
@@ -120,3 +122,20 @@ def test_a_topic_that_cannot_be_created_yet_is_not_called_unknown(work):
             response = call(connection, "Metadata", 4, topics=[dict(name=b"new")], allow_auto_topic_creation=True)
 
         assert error_codes(response) == {LEADER_NOT_AVAILABLE}
+
+
+def test_a_new_key_is_not_called_unknown_by_a_node_that_has_lost_the_leader(work):
+    with contextlib.closing(Cluster(work)) as cluster:
+        for node in cluster:
+            node.settings |= kafka_env()
+        proxies = {proxy.broker: proxy for proxy in start_proxies(cluster, QUEEN_PROXY_INVAL_POLL_MS="10000")}
+        follower = cluster.followers()[0]
+        proxies[follower].provision("old")  # which brings its directory up to date
+        key = proxies[cluster.leader()].provision("new").key
+        for node in cluster.others(follower):
+            node.kill9()
+
+        with Connection(bootstrap_of(follower)) as connection:
+            call(connection, "SaslHandshake", 1, mechanism=b"PLAIN")
+            assert not error_codes(call(connection, "SaslAuthenticate", 1, auth_bytes=f"\0any\0{key}".encode()))
+        assert TenantClient(proxies[follower], "new", key).get("/api/v1/resources/queues").status_code in (200, 503)

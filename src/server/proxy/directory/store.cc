@@ -80,10 +80,15 @@ class KvDirectoryStore final : public DirectoryStore {
       if (context_.stopping) return done();
       const auto round = next_round();
       if (round->timed_waiters.empty())
-        context_.executor.post_after(kCatchUpWaitUs, [round] { round->release_timed_waiters(); });
+        context_.executor.post_after(kCatchUpWaitUs, [this, round] {
+          if (!round->timed_waiters.empty()) caught_up_ = false;
+          round->release_timed_waiters();
+        });
       round->timed_waiters.push_back(std::move(done));
     });
   }
+
+  bool has_caught_up() const override { return caught_up_; }
 
   bool is_fresh() const override {
     if (!replicated_) return true;
@@ -145,6 +150,7 @@ class KvDirectoryStore final : public DirectoryStore {
       const auto barrier = co_await kv_->barrier();
       const Status status = barrier ? refresh() : Status(store_error(barrier.error()));
       if (status) fresh_until_us_ = began_us + staleness_max_us();
+      caught_up_ = status.has_value();
       for (auto& waiter : std::exchange(round->waiters, {})) waiter(status);
       round->release_timed_waiters();
     }
@@ -218,6 +224,7 @@ class KvDirectoryStore final : public DirectoryStore {
   const std::unique_ptr<Directory> directory_ = make_directory();
   const bool replicated_ = context_.own_broker.cluster() != nullptr;
   std::atomic<std::int64_t> fresh_until_us_{INT64_MIN};
+  std::atomic<bool> caught_up_{true};
   mutable std::atomic<bool> in_use_{false};  // is_fresh() has been called since the last poll
   // The rest is used on the executor only. Both queues are bounded by the number of open requests.
   AsyncSemaphore writers_{context_.executor, 1};

@@ -55,6 +55,9 @@ class DirectoryStore {
   virtual Task<Status> catch_up() = 0;
   // Calls `done` after catch_up(), or after it has failed or taken 3 s. Concurrent calls share the work.
   virtual void catch_up_then(UniqueFunction<void()> done) = 0;
+  // Returns false if the last attempt to catch up failed or took too long. A row that the directory lacks may
+  // then exist.
+  virtual bool has_caught_up() const = 0;
   // Returns false if the directory may lack a change that is older than staleness_max_us(), as on a node that
   // is cut off or was paused. While this is being called, the store catches up at every poll.
   virtual bool is_fresh() const = 0;

@@ -21,6 +21,11 @@ CallerResult caller_error(ErrorCode code, std::string_view text) {
   return tl::unexpected(std::move(response));
 }
 
+http::Response cannot_check_credentials() {
+  return error_response(ErrorCode::unavailable,
+                        "this node cannot reach the leader to check credentials; retry");
+}
+
 CallerResult no_workspace_for_host() {
   return caller_error(ErrorCode::cluster_unknown, "the first label of Host must be the slug of a cluster");
 }
@@ -123,8 +128,12 @@ std::optional<http::Response> check_directory_loaded(const Context& context) {
 
 std::optional<http::Response> check_directory_fresh(const Context& context) {
   if (context.store->is_fresh()) return check_directory_loaded(context);
-  return error_response(ErrorCode::unavailable,
-                        "this node cannot reach the leader to check credentials; retry");
+  return cannot_check_credentials();
+}
+
+std::optional<http::Response> check_caught_up(const Context& context) {
+  if (context.store->has_caught_up()) return std::nullopt;
+  return cannot_check_credentials();
 }
 
 http::Response workspace_suspended() {
@@ -196,6 +205,8 @@ tl::expected<Caller, http::Verdict> resolve_caller(const Context& context, const
     verdict.wait = [&context](UniqueFunction<void()> retry) {
       context.store->catch_up_then(std::move(retry));
     };
+  else if (auto behind = offered ? check_caught_up(context) : std::nullopt)
+    verdict.rejection = std::move(behind);
   else
     verdict.rejection = std::move(caller).error();
   return tl::unexpected(std::move(verdict));

@@ -55,6 +55,9 @@ std::optional<RequestError> check_not_blocked(const KeyPolicy& policy, const std
 std::optional<http::Response> check_directory_loaded(const Context& context);
 // Also returns 503 unless DirectoryStore::is_fresh(). Catching up may change that.
 std::optional<http::Response> check_directory_fresh(const Context& context);
+// Returns 503 if a credential that was refused after a wait for the directory may be valid all the same.
+// Clients give up on a refusal, and the credential may have been created just before the leader was lost.
+std::optional<http::Response> check_caught_up(const Context& context);
 
 http::Response workspace_suspended();
 

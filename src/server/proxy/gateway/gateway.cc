@@ -321,6 +321,8 @@ Task<RequestResult<request::Admission>> Gateway::admit(std::string key, auth::Pe
     co_await completion<void>([&](Completer<void> done) { context.store->catch_up_then(std::move(done)); });
     if (const auto stale = check_directory_fresh(context)) co_return request::error_of_rejection(*stale);
     caller = caller_of_key(context, key);
+    if (const auto behind = caller ? std::nullopt : check_caught_up(context))
+      co_return request::error_of_rejection(*behind);
   }
   if (!caller) co_return caller.error();
   const auto request = std::make_shared<const TenantRequest>(
