@@ -165,11 +165,11 @@ TEST_F(Ack, RejectsExpiredOrForeignLeaseButAcceptsUnleasedAck) {
   EXPECT_TRUE(node.pop().claims.empty());
 }
 
-TEST_F(Ack, NackWithoutAnyLeaseDoesNothing) {
+TEST_F(Ack, NackWithoutAnyLeaseFailsAndDoesNothing) {
   const Pid pid = node.push("p", {"a", "b"}).pid;
   node.pop();
   node.now += 61 * kSecond;
-  EXPECT_TRUE(ack(pid, "b", kFailed, "").success);
+  EXPECT_FALSE(ack(pid, "b", kFailed, "").success);
   EXPECT_EQ(node.cursor(pid)->committed, -1);
   EXPECT_EQ(node.dead_letters(), 0U);
 }
