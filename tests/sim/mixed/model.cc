@@ -265,7 +265,8 @@ void MixedModel::left_unmirrored(Message& message, bool forced) {
 void MixedModel::excuse_awaited(const PartitionName& where, const QueueState& queue, std::int64_t time_us) {
   using enum Request::Kind;
   if (!lake_option_) return;
-  const bool by_force = is_open(give_up, where) || is_open(forced_deletion, where, names_partition);
+  const bool by_force = is_open(give_up, where) || is_open(forced_purge, where) ||
+                        is_open(forced_deletion, where, names_partition);
   std::int64_t hold_us = INT64_MAX;
   for (const Request& request : requests_)
     if (request.kind == configure && request.where.queue == where.queue && request.retention.hold_us > 0)

@@ -11,6 +11,7 @@
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/partition_start.h"
+#include "machine/plan/remnants.h"
 
 namespace queen::machine::detail {
 namespace {
@@ -220,7 +221,7 @@ bool purge_redriven(Cycle& cycle, Pid pid, std::size_t& rows_left) {
   return rows_left > 0;
 }
 
-void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
+void purge_queue(Cycle& cycle, const store::Queue& queue, Unmirrored unmirrored, PurgeOutcome& out) {
   // The work of one step of the purge is limited. Each partition counts as one update of its own row, plus
   // one for each consumer group, whose set of partitions with messages to deliver must be updated too.
   const std::size_t fan_out = 1 + fan_out_of(cycle, queue.tenant, queue.name);
@@ -234,6 +235,7 @@ void purge_queue(Cycle& cycle, const store::Queue& queue, PurgeOutcome& out) {
     out.done = std::max(visits, cycle.entry.effects.size() - effects_before) < step &&
                purge_redriven(cycle, pid, rows_left);
     if (out.done) out.messages += static_cast<std::uint64_t>(empty_partition(cycle, queue, pid));
+    if (out.done && unmirrored == Unmirrored::lose) drop_remnant(cycle, pid);
     visits += fan_out;
     return out.done;
   });
@@ -341,10 +343,11 @@ RequestResult<PurgeOutcome> plan(Cycle& cycle, const Command& command, const Pur
                                     "window, or set force, and the lake will record them as lost",
                                     *sink)};
 
+  const Unmirrored unmirrored = body.force ? Unmirrored::lose : Unmirrored::keep;
   if (found->pid)
-    delete_partition(cycle, command, *found, body.force ? Unmirrored::lose : Unmirrored::keep, out);
+    delete_partition(cycle, command, *found, unmirrored, out);
   else
-    purge_queue(cycle, *found->queue, out);
+    purge_queue(cycle, *found->queue, unmirrored, out);
 
   if (options.read_beyond_retention) {
     options.removed_before = std::max(cycle.now, cycle.view.counters(found->queue->id).last_push_us);

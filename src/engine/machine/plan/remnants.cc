@@ -13,7 +13,7 @@
 // and reads see the partition from `first` on, even if it is deleted (query/read/sink_scan.h). Nothing else
 // knows the table, so no pop, fetch or statistic can show a remnant.
 //
-// Why it is safe. For a sink, a partition with a remnant is like one that retention has yet to reach: its
+// Why it is safe. For a sink, a partition with a remnant is like one whose retention waits for it: its
 // start never moves back, because the removal and the row are in one entry, and ranges are released oldest
 // first. A deleted partition gets its tombstone when its last range is released, and not before. So whatever
 // ends the wait early, the sink finds the offsets that it lacks, and records them as lost.
@@ -115,12 +115,19 @@ bool RemnantKeeper::keep_deleted(Pid pid) {
   if (!awaited && !store::kRemnantPids.contains(cycle_.view, pid.value)) return false;
 
   store::RemnantRow row = row_of(pid, partition);
-  if (awaited)
-    add_range(row, {.first = partition.log_start,
+  if (awaited) {
+    // What the sinks have is left out, unless only the log knows where it ends. Adding up the size of the
+    // rest could take long, so it is estimated.
+    const auto needed =
+        store::search_timestamp(cycle_.view, pid, partition, partition.log_start, needed_from_us_);
+    const std::int64_t first = needed.cold ? partition.log_start : needed.offset;
+    const double share = static_cast<double>(end - first) / static_cast<double>(end - partition.log_start);
+    add_range(row, {.first = first,
                     .end = end,
-                    .bytes = partition.retained_bytes,
+                    .bytes = static_cast<std::int64_t>(share * static_cast<double>(partition.retained_bytes)),
                     .newest_at = partition.last_created_at,
                     .expires_at = cycle_.now + wait_us_});
+  }
   row.ranges.back().end = end;
   row.last_write_at = partition.last_write_at;
   cycle_.emit(RemnantSet{{tenant_, queue_, pid}, std::move(row)});

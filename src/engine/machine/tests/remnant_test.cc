@@ -84,6 +84,25 @@ TEST_F(Remnants, AreNotMadeOfWhatTheSinkHas) {
   EXPECT_EQ(tombstones(), 1U);
 }
 
+TEST_F(Remnants, BeginWhereTheLakeEnds) {
+  node.push("p", {"a", "b"});
+  node.now += kSecond;
+  commit_before(node.now);
+  pid = node.push("p", {"c"}).pid;
+  delete_queue();
+  EXPECT_EQ(remnant().first(), 2);
+  EXPECT_EQ(waiting(), 1);
+}
+
+TEST_F(Remnants, EndWithAForcedPurge) {
+  node.configure({{"maxWaitTimeSeconds", 1}});
+  push_and_expire("a");
+  node.one<PurgeOutcome>(PurgeCommand{.queue = "q"});
+  EXPECT_EQ(waiting(), 1);
+  node.one<PurgeOutcome>(PurgeCommand{.queue = "q", .force = true});
+  EXPECT_EQ(waiting(), 0);
+}
+
 TEST_F(Remnants, AreNotMadeWhileANodeOfTheLastReleaseMayRun) {
   node.store.put(store::Keyspace::meta, store::kMetaClusterVersion, store::encode_meta_u64(kDataVersion - 1));
   node.push("p", {"a"});
