@@ -4,13 +4,17 @@ import contextlib
 import json
 
 import pytest
+from pyiceberg.exceptions import NoSuchTableError
 
 from backups import back_up, queenctl, restore
 from cluster import Cluster
 from erasures import erase, files_of, marker_of, wait_erasure
 from iceberg_readers import PyIceberg, wait_committed
+from proxy import start_proxy
 from queue_ops import bounds, configure, push, push_ids, queue_names, stored_ids
 from sink_settings import FAST
+from tenant_sinks import NODE_SETTINGS, sink_body, wait_sink
+from test_lake_verify import ctl
 from waiting import wait_until
 
 pytestmark = pytest.mark.xdist_group("readers")
@@ -195,6 +199,60 @@ def test_dropping_the_table_ends_the_wait(cut_off):
     queenctl("lake", "drop", "orders", "--yes", "--server", cut_off.url(""))
 
     assert "awaitingLake" not in delete_orders(cut_off)
+
+
+def test_a_dropped_table_leaves_no_row_in_a_window_of_the_next_queue(make_broker, lake, bucket):
+    broker = make_broker(
+        **{**lake, "QUEEN_S3_MAX_WINDOW_MS": "3000", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "200"}
+    ).start()
+    push_ids(broker, "orders", "committed")
+    wait_committed(broker, "orders", 1)
+    push_ids(broker, "orders", "buffered")
+    wait_until(lambda: broker.sink_row("orders"), lambda row: row["bufferedBytes"] > 0 or row["records"] == 2)
+
+    delete_orders(broker)
+    assert broker.session.delete(broker.url("/api/v1/lake/queues/orders/table")).ok
+    push_ids(broker, "orders", "new")
+
+    def ids() -> list[str] | None:
+        with contextlib.suppress(NoSuchTableError):
+            return [
+                row[0]
+                for row in PyIceberg(broker.url(""), bucket.settings("orders")).rows("orders", ["transaction_id"])
+            ]
+
+    wait_until(ids, lambda found: found == ["new"], interval=0.3)
+
+
+def test_an_object_of_one_partition_may_have_two_of_that_name(make_broker, lake, proxy, bucket):
+    proxy.stop()
+    broker = make_broker(**lake, QUEEN_S3_LAYOUT="per-partition").start()
+    push_ids(broker, "orders", "a", "b", "c")
+    delete_orders(broker)
+    push_ids(broker, "orders", "new")
+    proxy.start()
+    wait_committed(broker, "orders", 4)
+
+    verified = ctl(bucket, "verify", "orders", QUEEN_S3_ALIGN="none")
+    assert verified.returncode == 0, verified.stdout + verified.stderr
+
+
+def test_the_messages_that_wait_count_for_their_tenant(make_broker, bucket, proxy):
+    proxy.stop()
+    broker = make_broker(**NODE_SETTINGS)
+    gateway = start_proxy(broker)
+    tenant = gateway.provision("acme")
+    gateway.cp_ok("PUT", "/clusters/acme/s3", sink_body(bucket, queues="orders", endpoint=proxy.endpoint))
+    wait_sink(broker, "acme", lambda sink: sink["bucket"]["error"])
+    configure(tenant, "orders", retentionSinkHold="default")
+    push(tenant, "orders", "x" * 100_000)
+
+    def retained_bytes() -> int:
+        return gateway.cp_ok("POST", "/activity", {"slugs": ["acme"]})["clusters"][0]["retained_bytes"] or 0
+
+    assert tenant.request("DELETE", ORDERS).json()["awaitingLake"] == 1
+    push(tenant, "other", "x" * 100_000)
+    wait_until(lambda: retained_bytes() > 200_000)
 
 
 def test_a_sink_without_the_option_withdraws_the_hold(cut_off, make_broker, bucket):

@@ -102,6 +102,28 @@ class PartitionScan {
   JobResult<void> result_;  // the first error that merging has met
 };
 
+// Rewrites the files that have records of a dropped table beside those of a later queue of its name, as one
+// window can. Returns false if some are left for the next commit.
+Task<JobResult<bool>> cut_dropped_records(Draft& draft) {
+  const std::int64_t drop_before = draft.policy.drop_before;
+  const auto is_dropped = [drop_before](const lake::Record& record) { return record.ts < drop_before; };
+
+  for (std::size_t index = 0; index < draft.inventory.pages.size(); ++index) {
+    if (draft.inventory.pages[index].min_ts >= drop_before) continue;
+    const auto page = co_await draft.page(index);
+    if (!page) co_return tl::unexpected(page.error());
+
+    for (const LiveFile& file : page->files) {
+      if (file.min_ts >= drop_before) continue;
+      if (draft.full() || draft.stopped()) co_return false;
+      const auto dropped = co_await rewrite_without(draft, file, is_dropped);
+      if (!dropped) co_return tl::unexpected(dropped.error());
+      if (*dropped > 0) draft.operation = Operation::erase;
+    }
+  }
+  co_return true;
+}
+
 }  // namespace
 
 // Only the oldest files expire, up to the first that must stay, so that no partition gets a gap between its
@@ -135,10 +157,15 @@ Task<JobResult<void>> expire_files(Draft& draft) {
     draft.operation = Operation::expire;
   }
 
-  if (drops) {
-    expired_before = std::max(expired_before, policy.drop_before);
-    draft.operation = emptied ? Operation::drop : Operation::expire;
+  if (!drops) co_return JobResult<void>();
+
+  if (!emptied) {
+    const auto cut = co_await cut_dropped_records(draft);
+    if (!cut) co_return tl::unexpected(cut.error());
+    if (!*cut) co_return JobResult<void>();
   }
+  expired_before = std::max(expired_before, policy.drop_before);
+  if (draft.operation != Operation::erase) draft.operation = emptied ? Operation::drop : Operation::expire;
   co_return JobResult<void>();
 }
 

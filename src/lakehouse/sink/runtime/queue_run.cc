@@ -372,7 +372,9 @@ Task<std::optional<RunStop>> QueueRun::commit_maintenance() {
   // Before a commit removes records from the lake, a checkpoint of the read offsets is written, because
   // nothing else will show the queue's next owner that they were copied. The removal of expired files is
   // postponed until the sink knows those offsets.
-  const bool expires = intent.operation == Operation::expire;
+  const bool expires =
+      intent.operation == Operation::expire ||
+      (intent.operation == Operation::erase && intent.expired_before > pointer.expired_before);
   if (expires && !engine_->missing() && !engine_->positions_known()) co_return std::nullopt;
   const bool removes = intent.operation != Operation::summarize && intent.operation != Operation::compact;
   std::optional<Checkpoint> positions;

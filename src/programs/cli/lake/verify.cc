@@ -180,9 +180,16 @@ class LakeObjectChecker {
         return {};
       }
       if (!*record) break;
+      if (object.run && totals.records == before && (*record)->offset < object.run->first_offset)
+        add_finding("key", manifest, **record, "record is before the object's offset range");
       check_record(manifest, object, **record, totals);
       if (auto done = each_(**record); !done) return done;
     }
+
+    // Only the first and the last record are compared with the range, because the offsets between them start
+    // again if the partition was deleted during the window.
+    if (object.run && totals.records > before && totals.before->offset > object.run->last_offset)
+      add_finding("key", manifest, *totals.before, "record is after the object's offset range");
     if (totals.records - before != object.records)
       add_finding(
           "count", manifest, object.key,
@@ -201,9 +208,8 @@ class LakeObjectChecker {
       if (names > 0 || (names == 0 && record.offset < before->offset && !recreated))
         add_finding("order", manifest, record, "record is out of order");
     }
-    if (object.run && (record.partition != object.run->partition || record.offset > object.run->last_offset ||
-                       record.offset < object.run->first_offset))
-      add_finding("key", manifest, record, "record is outside the object's partition or offset range");
+    if (object.run && record.partition != object.run->partition)
+      add_finding("key", manifest, record, "record is outside the object's partition");
     totals.partitions.insert(record.partition);
     totals.min_ts = std::min(totals.min_ts.value_or(record.ts), record.ts);
     totals.max_ts = std::max(totals.max_ts.value_or(record.ts), record.ts);
