@@ -91,12 +91,36 @@ def test_a_forged_batch_is_not_taken_for_a_retry_after_a_rotation(broker, sender
     assert stored_keys(broker) == "axb"
 
 
-def test_a_forged_batch_lets_no_batch_overtake_another(senders):
+def test_a_forged_batch_lets_no_batch_overtake_another(broker, senders):
     old, _, other, producer_id = senders
     assert not produce(old, b"a", producer=(producer_id, 0, 0))
     assert not produce(other, b"x", producer=(producer_id, 0, 1))
 
-    assert produce(old, b"c", producer=(producer_id, 0, 2)) == {OUT_OF_ORDER}
+    assert produce(old, b"c", producer=(producer_id, 0, 2)) == {REQUEST_TIMED_OUT}
+    assert produce(old, b"d", producer=(producer_id, 0, 3)) == {OUT_OF_ORDER}
+    assert not produce(old, b"b", producer=(producer_id, 0, 1))
+    assert not produce(old, b"c", producer=(producer_id, 0, 2))
+    assert stored_keys(broker) == "axbc"
+
+
+def test_a_producer_goes_on_after_a_rotation_is_rolled_back(broker):
+    old, new = (token(role="admin", sub=subject) for subject in ("old", "new"))
+    server, errors = logged_in(broker, old), []
+    options = {"enable.idempotence": True, "batch.num.messages": 1, "error_cb": errors.append}
+    producer = Producer({**server.options, **options})
+    for value, next_credential in [(b"1", new), (b"2", old)]:
+        producer.produce("orders", value)
+        assert producer.flush(60) == 0
+        producer.set_sasl_credentials("any", next_credential)
+        broker.terminate()  # so that it logs in again
+        broker.start()
+
+    producer.produce("orders", b"3")
+    producer.produce("orders", b"4")
+
+    assert producer.flush(60) == 0
+    assert not [error for error in errors if error.fatal()]
+    assert payloads_of(broker.fetch_all("orders", "0")) == [1, 2, 3, 4]
 
 
 def test_a_tenant_at_its_memory_limit_gets_errors_that_clients_retry(work):

@@ -36,7 +36,8 @@ class SequenceCheck {
     const bool has_own_sequence = continues_row();
     if (!row_)
       row_ = store::kSequences.get(cycle.view, {tenant, batch.producer.id, batch.topic, batch.partition, ""});
-    read_other_senders(has_own_sequence);
+    read_other_senders();
+    follows_other_sender_ = is_next_of_other_sender_ && !has_own_sequence;
   }
 
   // If the producer has stored this batch as another sender, returns the outcome that it had then. That can
@@ -64,6 +65,17 @@ class SequenceCheck {
     const std::int32_t expected = continues_row() ? next_in(*row_) : 0;
     if (batch_.sequence == expected || follows_other_sender_) return std::nullopt;
     if (resumes_after_restore() && (!continues_row() || is_ahead_of(expected))) return std::nullopt;
+
+    // Either the producer has sent the missing batches as another sender, or they have failed and the other
+    // row is forged. The rows are the same in both cases, because a batch that fails before it is planned, as
+    // at a quota, leaves no placeholder. So this batch cannot be stored. But librdkafka treats
+    // out_of_order_sequence_number as fatal if it knows of no failure, while a retry is always safe: it
+    // succeeds after the missing batches, as the other sender, or in the producer's next epoch.
+    if (is_next_of_other_sender_ && is_ahead_of(expected))
+      return KafkaOutcome{KafkaCode::request_timed_out,
+                          fmt::format("the batch has sequence number {}, and those from {} were sent with "
+                                      "another credential; use that one, or create a new producer",
+                                      batch_.sequence, expected)};
     return KafkaOutcome{
         KafkaCode::out_of_order_sequence_number,
         fmt::format("the batch has sequence number {}, and the next is {}", batch_.sequence, expected)};
@@ -142,7 +154,7 @@ class SequenceCheck {
   }
 
   // Looks at what other senders have written under the producer's id, in the same partition and epoch.
-  void read_other_senders(bool has_own_sequence) {
+  void read_other_senders() {
     constexpr int kSendersMax = 64;  // bounds the work if many credentials have used the id
     int senders = 0;
     const auto visit = [&](const store::Stored<store::SequenceKey, store::SequenceRow>& stored) {
@@ -152,7 +164,7 @@ class SequenceCheck {
         const auto age = age_in(row);
         if (age && *age < row.digests.size() && row.digests[row.digests.size() - 1 - *age] == batch_.digest)
           others_copy_ = outcome_in(row, *age);
-        if (!has_own_sequence && batch_.sequence == next_in(row)) follows_other_sender_ = true;
+        if (batch_.sequence == next_in(row)) is_next_of_other_sender_ = true;
       }
       return ++senders < kSendersMax;
     };
@@ -191,7 +203,7 @@ class SequenceCheck {
   const std::int32_t last_;
   std::optional<store::SequenceRow> row_;
   std::optional<KafkaOutcome> others_copy_;
-  bool follows_other_sender_ = false;
+  bool is_next_of_other_sender_ = false, follows_other_sender_ = false;
 };
 
 class ProducePlanner {
