@@ -77,8 +77,7 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
   else if ((max.bytes > 0 && state.tenants.at(name.tenant).bytes + bytes > max.bytes) ||
            (max.memory_bytes > 0 && *queue.tenant_memory_bytes + bytes > max.memory_bytes))
     rejection = CapacityError::tenant_full;
-  else if (state.memory_bytes + bytes > state.settings.node_bytes_max ||
-           state.has_no_room_for(queue, partition))
+  else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
     rejection = CapacityError::node_full;
   if (rejection) {
     state.reschedule(queue);

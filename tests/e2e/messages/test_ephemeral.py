@@ -409,6 +409,24 @@ def test_a_reader_that_is_away_misses_nothing_when_memory_is_short(make, queue):
     assert [message["payload"] for message in pop_ephemeral(broker, queue, partition="a", group="away")] == [1]
 
 
+def test_the_cursors_that_all_queues_keep_leave_room_for_messages(make):
+    broker = make(QUEEN_EPHEMERAL_MAX_BYTES="100000")
+    for reply in range(50):
+        for queue in "xy":
+            refused = broker.get(f"{E}/pop", queue=queue, partition=f"reply-{reply}", group="client")
+    assert status_and_code(refused) == (503, "ephemeral_unavailable")
+
+    for queue in ("x", "other"):
+        push_ephemeral(broker, queue, "x" * 20_000, partition="new")
+        assert len(pop_ephemeral(broker, queue, partition="new", commitOnDelivery="true")) == 1
+    push_ephemeral(broker, "y", 1, partition="reply-0")
+    assert payloads_of(pop_ephemeral(broker, "y", partition="reply-0", group="client")) == [1]
+
+    assert "delete their queue" in refused.json()["error"]
+    assert broker.session.delete(broker.url(f"{E}/queue/x")).ok
+    assert pop_ephemeral(broker, "y", partition="reply-49", group="client") == []
+
+
 def test_a_restart_keeps_the_declaration_and_nothing_else(make, queue):
     broker = make()
     configure_ephemeral(broker, queue, maxLength=7)

@@ -117,12 +117,16 @@ std::optional<RequestError> error_of(const CallResult& result) {
   if (result.error == ephemeral::CapacityError::queue_full)
     return RequestError{ErrorCode::queue_full, "the queue is at its maxBytes or maxLength"};
   if (result.error == ephemeral::CapacityError::tenant_full)
-    return RequestError{ErrorCode::ephemeral_quota_exceeded,
-                        "the tenant's ephemeral quota (maxQueues or maxBytes) or its memory "
-                        "(QUEEN_TENANT_MEMORY_MB) is exhausted"};
-  return RequestError{ErrorCode::ephemeral_unavailable,
-                      "this node's ephemeral queue capacity (QUEEN_EPHEMERAL_MAX_BYTES) is exhausted; retry "
-                      "later, or delete a queue with idle partitions"};
+    return RequestError{
+        ErrorCode::ephemeral_quota_exceeded,
+        "the tenant's ephemeral quota (maxQueues or maxBytes) or its memory "
+        "(QUEEN_TENANT_MEMORY_MB) is exhausted, or partitions that groups have popped by name "
+        "take half of that memory; those stay until their queue is deleted"};
+  return RequestError{
+      ErrorCode::ephemeral_unavailable,
+      "this node's ephemeral queue capacity (QUEEN_EPHEMERAL_MAX_BYTES) is exhausted: consume messages, or "
+      "raise it. Partitions that groups have popped by name may take only half of it: delete their queue, "
+      "and pop a partition for one reply without a group"};
 }
 
 EphemeralQueues::EphemeralQueues(Broker& broker, const Options& options, Executor& timers, Random& random,

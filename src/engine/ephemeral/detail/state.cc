@@ -120,10 +120,26 @@ std::int64_t seconds(std::int64_t count) {
 // Returns whether a new ring of that name would lack a cursor that matters. That of the shared group does not
 // if it is the only one, as in a partition for one reply.
 bool has_own_readers(const detail::Queue& queue, const Ring& ring) {
-  return std::ranges::any_of(ring.cursors(), [&](const auto& cursor) {
-    const std::string& group = cursor.first;
-    return !queue.groups.contains(group) && (group != kSharedGroup || ring.cursors().size() > 1);
-  });
+  // Each of queue.groups has a cursor in the ring, so any further one is of a group that has named it.
+  const auto& cursors = ring.cursors();
+  return cursors.size() > queue.groups.size() && (cursors.size() > 1 || !cursors.contains(kSharedGroup));
+}
+
+// Returns whether a pop whose group does not yet read every partition would add to the queue's kept_bytes.
+// The shared group's cursor in a ring that is kept anyway is left out, because there is only one.
+bool needs_kept_cursor(const detail::Queue& queue, const PopRequest& request) {
+  const bool is_shared = request.group == kSharedGroup;
+  if (!request.partition)
+    return !is_shared && std::ranges::any_of(queue.rings, [&](const auto& entry) {
+      return entry.second->kept_bytes > 0 && !entry.second->cursors().contains(request.group);
+    });
+
+  const auto at = queue.rings.find(*request.partition);
+  if (at != queue.rings.end()) {
+    const Ring& ring = *at->second;
+    if (ring.cursors().contains(request.group) || (is_shared && ring.kept_bytes > 0)) return false;
+  }
+  return !is_shared || !queue.groups.empty();
 }
 
 }  // namespace
@@ -174,6 +190,7 @@ void Engine::State::erase(Queue& queue) {
     complete(parked_pops.at(queue.waiting.begin()->second.front().ticket), {});
     prune(queue);
   }
+  account_kept(queue, -queue.kept_bytes);
   const auto tenant = tenants.find(queue.name.tenant);
   tenant->second.bytes -= queue.bytes;
   *queue.tenant_memory_bytes -= queue.memory_bytes;
@@ -189,13 +206,27 @@ void Engine::State::account(Queue& queue, std::int64_t bytes) {
   memory_bytes += bytes;
 }
 
+void Engine::State::account_kept(Queue& queue, std::int64_t bytes) {
+  queue.kept_bytes += bytes;
+  tenants.at(queue.name.tenant).kept_bytes += bytes;
+  kept_bytes += bytes;
+}
+
+void Engine::State::recount_kept(Queue& queue, Ring& ring) {
+  const std::int64_t bytes = has_own_readers(queue, ring) ? ring.overhead_bytes : 0;
+  account_kept(queue, bytes - ring.kept_bytes);
+  ring.kept_bytes = bytes;
+  if (bytes == 0 && queue.kept_rings.erase(&ring) > 0) queue.mark_empty(ring, now());
+}
+
 Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   const auto at = queue.rings.find(partition);
   if (at != queue.rings.end()) return *at->second;
   auto created = std::make_unique<Ring>(std::string(partition), random.next(), queue.leases);
   Ring& ring = *created;
   queue.rings.emplace(partition, std::move(created));
-  account(queue, kRingBytes + 2 * static_cast<std::int64_t>(partition.size()));
+  ring.overhead_bytes = kRingBytes + 2 * std::ssize(partition);
+  account(queue, ring.overhead_bytes);
   queue.mark_empty(ring, now());
   // Create cursors now, so that no group that reads every partition misses the first message.
   for (const std::string& group : queue.groups) cursor_of(queue, ring, group);
@@ -210,18 +241,22 @@ Ring& Engine::State::ring_of(Queue& queue, std::string_view partition) {
   return ring;
 }
 
-// Kept rings last as long as their queue, so without this limit a queue that takes a new partition for each
-// message would in the end leave no memory for any other.
-bool Engine::State::has_no_room_for(const Queue& queue, std::string_view partition) const {
-  const std::int64_t kept_bytes = std::ssize(queue.kept_rings) * (kRingBytes + kCursorBytes);
-  return kept_bytes >= settings.node_bytes_max / 2 && !queue.rings.contains(partition);
+// A ring with readers of its own lasts as long as its queue. Not even a cursor at the end of an empty ring
+// can be forgotten: if a message came and another group consumed it, its reader would miss it. So these rings
+// get half of the node's memory, and of the tenant's, which leaves the rest to messages. They count from
+// their first such cursor, because a burst of them could fill the node before any had become idle.
+std::optional<CapacityError> Engine::State::check_kept_share(const Queue& queue, const PopRequest& request,
+                                                             const TenantQuota& max) const {
+  std::optional<CapacityError> shortage;
+  if (max.memory_bytes > 0 && tenants.at(queue.name.tenant).kept_bytes >= max.memory_bytes / 2)
+    shortage = CapacityError::tenant_full;
+  if (kept_bytes >= settings.node_bytes_max / 2) shortage = CapacityError::node_full;
+  return shortage && needs_kept_cursor(queue, request) ? shortage : std::nullopt;
 }
 
 void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
-  std::int64_t bytes = kRingBytes + 2 * static_cast<std::int64_t>(ring.name().size());
-  for (const auto& [group, cursor] : ring.cursors())
-    bytes += kCursorBytes + static_cast<std::int64_t>(group.size());
-  account(queue, -bytes);
+  account(queue, -ring.overhead_bytes);
+  account_kept(queue, -ring.kept_bytes);
   queue.unmark_empty(ring);
   queue.rings.erase(queue.rings.find(ring.name()));
 }
@@ -231,12 +266,13 @@ void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
 std::optional<CapacityError> Engine::State::register_group(Queue& queue, const PopRequest& request,
                                                            const TenantQuota& max) {
   if (queue.groups.contains(request.group)) return std::nullopt;
+  if (const auto refusal = check_kept_share(queue, request, max)) return refusal;
 
   std::optional<CapacityError> shortage;
   if (tenants.at(queue.name.tenant).is_out_of_memory(max)) shortage = CapacityError::tenant_full;
   if (memory_bytes >= settings.node_bytes_max) shortage = CapacityError::node_full;
-  // The shared group and the first reader of a partition are never refused, so that a full queue can be
-  // drained. Each adds at most one cursor to a ring.
+  // Full memory refuses neither the shared group nor the first reader of a partition, so that a full queue
+  // can be drained. Each adds at most one cursor to a ring.
   const bool is_shared = request.group == kSharedGroup;
 
   if (!request.partition) {
@@ -245,7 +281,6 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
     return std::nullopt;
   }
 
-  if (has_no_room_for(queue, *request.partition)) shortage = CapacityError::node_full;
   // Without a cursor, the groups that read all partitions would take the messages of a new one away.
   if (shortage && !queue.rings.contains(*request.partition))
     return is_shared && queue.groups.empty() ? std::nullopt : shortage;
@@ -262,14 +297,22 @@ std::optional<CapacityError> Engine::State::register_group(Queue& queue, const P
 }
 
 void Engine::State::register_everywhere(Queue& queue, const std::string& group) {
-  for (auto& [partition, ring] : queue.rings) cursor_of(queue, *ring, group);
   if (queue.groups.insert(group).second) account(queue, kCursorBytes + std::ssize(group));
+  for (auto& [partition, ring] : queue.rings) {
+    cursor_of(queue, *ring, group);
+    recount_kept(queue, *ring);
+  }
 }
 
 Cursor& Engine::State::cursor_of(Queue& queue, Ring& ring, std::string_view group) {
   if (Cursor* known = ring.find(group)) return *known;
-  account(queue, kCursorBytes + static_cast<std::int64_t>(group.size()));
-  return ring.add_cursor(group);
+
+  const std::int64_t bytes = kCursorBytes + std::ssize(group);
+  account(queue, bytes);
+  ring.overhead_bytes += bytes;
+  Cursor& added = ring.add_cursor(group);
+  recount_kept(queue, ring);
+  return added;
 }
 
 void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, std::int64_t now_us) {

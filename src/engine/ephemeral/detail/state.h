@@ -112,6 +112,9 @@ class Ring {
   // Returns whether every group has settled the oldest message. False if there are no groups.
   bool front_settled() const;
 
+  std::int64_t overhead_bytes = 0;  // the memory of the ring and its cursors
+  std::int64_t kept_bytes = 0;      // the same if it has readers of its own, else 0; see recount_kept()
+
  private:
   std::uint64_t tail() const { return head_ + messages_.size(); }
   const StoredMessage& at(std::uint64_t seq) const { return messages_[seq - head_]; }
@@ -153,7 +156,7 @@ struct Queue {
   // The groups that have popped without a partition. They have a cursor in every ring. Any other
   // group has one only in the rings that it has named, or it would hold messages that it never reads.
   std::set<std::string, std::less<>> groups;
-  std::int64_t bytes = 0, memory_bytes = 0;
+  std::int64_t bytes = 0, memory_bytes = 0, kept_bytes = 0;
   std::atomic<std::int64_t>* tenant_memory_bytes = nullptr;  // in State::tenants
   std::uint64_t length = 0;
   Drops drops;
@@ -183,7 +186,7 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   using Queue = detail::Queue;
   using Ring = detail::Ring;
   struct Tenant {
-    std::int64_t bytes = 0, queues = 0;
+    std::int64_t bytes = 0, queues = 0, kept_bytes = 0;
     std::shared_ptr<std::atomic<std::int64_t>> memory_bytes{};  // see Engine::Accounts
 
     bool is_out_of_memory(const TenantQuota& max) const {
@@ -220,6 +223,7 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   std::set<std::pair<std::int64_t, Queue*>> due GUARDED_BY(mutex);
   std::optional<std::int64_t> armed_at GUARDED_BY(mutex);
   std::int64_t memory_bytes GUARDED_BY(mutex) = 0;
+  std::int64_t kept_bytes GUARDED_BY(mutex) = 0;  // the part that no pop and no timeout frees
   std::uint64_t order GUARDED_BY(mutex) = 0, tickets GUARDED_BY(mutex) = 0;
   std::uint64_t declarations GUARDED_BY(mutex) = 0;  // incremented on each change, to detect a stale lookup
   Drops drops GUARDED_BY(mutex);
@@ -244,8 +248,6 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   // Creates the cursors of the pop's group in the partitions that it reads, if there is memory for them.
   std::optional<CapacityError> register_group(Queue& queue, const PopRequest& request, const TenantQuota& max)
       REQUIRES(mutex);
-  // Returns true if `partition` is new, and the queue's kept rings already take half of the node's memory.
-  bool has_no_room_for(const Queue& queue, std::string_view partition) const REQUIRES(mutex);
   // Gives the group a cursor in every partition, present and future.
   void register_everywhere(Queue& queue, const std::string& group) REQUIRES(mutex);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);
@@ -281,6 +283,12 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   void wake(Queue& queue, std::int64_t now_us) REQUIRES(mutex);
 
  private:
+  void account_kept(Queue& queue, std::int64_t bytes) REQUIRES(mutex);
+  // Must be called when the ring gains a cursor, or the queue a group that reads every partition.
+  void recount_kept(Queue& queue, Ring& ring) REQUIRES(mutex);
+  // Returns an error if the pop needs a cursor that would be kept, and those have used up their share.
+  std::optional<CapacityError> check_kept_share(const Queue& queue, const PopRequest& request,
+                                                const TenantQuota& max) const REQUIRES(mutex);
   void arm() REQUIRES(mutex);
   bool is_idle(const Queue& queue, std::int64_t now_us) const REQUIRES(mutex);
   void drop_idle_rings(Queue& queue, std::int64_t now_us) REQUIRES(mutex);

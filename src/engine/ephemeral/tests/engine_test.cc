@@ -149,18 +149,52 @@ TEST(Ephemeral, AGroupThatIsAwayKeepsItsCursorWhenMemoryIsShort) {
   EXPECT_EQ(take_from(harness, "a", "g"), "1");
 }
 
-TEST(Ephemeral, IdlePartitionsThatTakeHalfOfTheMemoryRefuseNewOnesOfTheirQueueOnly) {
+// Pops new partitions by name until that is refused, and returns the error.
+std::string name_partitions(Harness& harness, const std::string& queue, const std::string& group,
+                            const TenantQuota& max = {}) {
+  for (int i = 0; i < 200; ++i) {
+    PopRequest request = Harness::pop_request(queue, group, 1);
+    request.partition = std::to_string(i);
+    if (const auto pop = harness.send(std::move(request), max); !pop->rejection.empty())
+      return pop->rejection;
+  }
+  return "";
+}
+
+TEST(Ephemeral, KeptCursorsLeaveHalfOfTheNodeToMessages) {
   Harness harness({.node_bytes_max = 100'000});
   harness.declare("q", {});
-  for (int i = 0; i < 40; ++i) take_from(harness, std::to_string(i), "g");
+  EXPECT_EQ(name_partitions(harness, "q", "g"), "node_full");
+  EXPECT_EQ(name_partitions(harness, "other", "g"), "node_full");
+  EXPECT_EQ(harness.pop("q", "all")->text(), "node_full");
   harness.executor.run_for(301 * kSecond);
 
-  PopRequest request = Harness::pop_request("q", "g", 1);
-  request.partition = "new";
-  EXPECT_NE(harness.send(std::move(request))->rejection, "");
-  EXPECT_NE(harness.push("q", {"1"}, "new"), "");
-  EXPECT_EQ(harness.push("other", {"1"}, "new"), "");
+  EXPECT_EQ(harness.push("q", {std::string(40'000, '1')}, "new"), "");
+  EXPECT_EQ(take_from(harness, "new", "g"), "node_full");
+  EXPECT_EQ(take_from(harness, "new", "").size(), 40'000U);
   EXPECT_EQ(harness.push("q", {"1"}, "7"), "");
+  EXPECT_EQ(take_from(harness, "7", "g"), "1");
+}
+
+TEST(Ephemeral, KeptCursorsLeaveHalfOfTheTenantsMemoryToMessages) {
+  Harness harness;
+  const TenantQuota max{.memory_bytes = 100'000};
+  harness.pop("q", "all");  // beside which the shared group's cursors are kept too
+  EXPECT_EQ(name_partitions(harness, "q", "", max), "tenant_full");
+  EXPECT_EQ(name_partitions(harness, "other", "g", max), "tenant_full");
+  EXPECT_EQ(harness.push("other", {std::string(40'000, '1')}, "new", max), "");
+}
+
+TEST(Ephemeral, AGroupThatTurnsToAllPartitionsFreesThoseThatItHadNamed) {
+  Harness harness({.node_bytes_max = 100'000});
+  harness.declare("q", {});
+  ASSERT_EQ(name_partitions(harness, "q", "g"), "node_full");
+  harness.executor.run_for(301 * kSecond);
+
+  EXPECT_EQ(harness.pop("q", "g")->text(), "");
+  harness.executor.run_for(301 * kSecond);
+  EXPECT_EQ(harness.view("q").partitions, 0U);
+  EXPECT_EQ(take_from(harness, "a", "h"), "");
 }
 
 TEST(Ephemeral, EveryGroupThatReadsAllPartitionsGetsTheMessagesOfANewOne) {
@@ -203,7 +237,8 @@ TEST(Ephemeral, AFullNodeCreatesNoPartitionForAPopAndCanBeDrained) {
   settings.node_bytes_max = 10'000;
   Harness harness(settings);
   harness.push("q", {"1"}, "a");
-  for (int i = 0; i < 100; ++i) take_from(harness, std::to_string(i), "g");
+  for (int i = 0; i < 100; ++i) take_from(harness, std::to_string(i), "");
+  EXPECT_GE(harness.engine.bytes(), 10'000);
   EXPECT_LT(harness.engine.bytes(), 12'000);
   EXPECT_EQ(take_from(harness, "a", "h"), "1");
 }
