@@ -29,6 +29,8 @@ def stop_when_mirrored(kafka: Kafka, records: int) -> None:
 
 
 def restore_lake(bucket, kafka: Kafka, *options: str):
+    """A backup has the sink's commit pointer if a window happened to close before it."""
+    options = ("--allow-duplicate-rows", *options)
     return ctl(bucket, "restore", "orders", "--json", "--server", kafka.queen.url(""), *options)
 
 

@@ -121,9 +121,9 @@ def test_configure_names_the_fields_that_have_no_effect(broker):
     assert "use retentionSeconds" in ttl
     assert "use windowBuffer" in wait
     response = broker.post(
-        "/api/v1/configure", {"queue": "q", "retryLimit": 1, "options": {"leaseTme": 5, "ttl": 60}}
+        "/api/v1/configure", {"queue": "q", "owner": "sales", "options": {"colour": 5, "ttl": 60}}
     ).json()
-    assert [warning.split("'")[1] for warning in response["warnings"]] == ["retryLimit", "leaseTme", "ttl"]
+    assert [warning.split("'")[1] for warning in response["warnings"]] == ["owner", "colour", "ttl"]
 
 
 @pytest.mark.single_node("a cluster node has another remedy")

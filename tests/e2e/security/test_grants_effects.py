@@ -246,7 +246,8 @@ def test_a_device_cannot_store_the_key_of_another_before_the_topic_is_declared(n
 def test_a_key_is_free_in_a_numbered_topic(node):
     with log_in(bootstrap_of(node), ADMIN) as connection:
         assert not create(connection, b"number")
-    assert write("push", caller_with(node, DEVICE), "ada").succeeded
+    device = caller_with(node, [{"queue": "t", "partition": "0", "ops": ["produce"]}])
+    assert device.call("push", {"items": [{"queue": "t", "partition": "0", "key": "ada", "payload": 1}]}).succeeded
 
 
 def test_a_share_consumer_gets_only_the_brokers_own_reserved_headers(node, keyed_topic):

@@ -448,7 +448,7 @@ def test_cat_exits_with_status_1_before_printing_a_corrupt_object(shipped, damag
 @pytest.mark.parametrize(
     "arguments,part",
     [
-        (["--from", "yesterday"], "--from yesterday is not a timestamp"),
+        (["--from", "yesterday"], "--from: 'yesterday' is not a timestamp"),
         (["--from", "2026-01-02T00:00:00Z", "--to", "2026-01-01T00:00:00Z"], "--from is not before --to"),
     ],
 )

@@ -372,7 +372,7 @@ def test_a_kept_lease_moves_by_count_and_no_further(broker, clock):
     push_numbered(broker, "in", 5)
     partition, lease, _ = take(broker)
     assert committed(broker, query, partition, ack=ack_leg(lease, 0), release_lease=False)["ack_result"]["count"] == 0
-    assert committed(broker, query, partition, ack=ack_leg(lease, -1), release_lease=False)["ack_result"]["count"] == 0
+    assert cycle(broker, query, partition, ack=ack_leg(lease, -1), release_lease=False).status_code == 400
     body = committed(broker, query, partition, ack=ack_leg(lease, 2), release_lease=False)
     assert body["ack_result"] == {"success": True, "count": 2, "lease_released": False, "dlq": False}
     assert take(broker) is None

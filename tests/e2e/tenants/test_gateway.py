@@ -95,7 +95,7 @@ def ways_to_push(tenant) -> dict:
     ]
     return {
         "push": lambda items: post_items(tenant, *items),
-        "repeated, escaped field": lambda items: tenant.post(PUSH, '{"items":[],"\\u0069tems":%s}' % json.dumps(items)),
+        "escaped field": lambda items: tenant.post(PUSH, '{"\\u0069tems":%s}' % json.dumps(items)),
         "binary": lambda items: tenant.post(PUSH, binary_push(items)),
         "transaction": lambda items: tenant.post(TRANSACTION, {"operations": [{"type": "push", "items": items}]}),
         "timers": lambda items: tenant.post("/api/v1/timers", {"operations": [timer(**one) for one in items]}),

@@ -254,7 +254,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
     controls += [
         f"{queue}/purge",
         f"{queue}{partition}/erasure",
-        *(f"/lake/queues/{{queue}}/{verb}" for verb in ("compact", "decode", "repair", "continue")),
+        *(f"/lake/queues/{{queue}}/{verb}" for verb in ("compact", "decode", "repair", "continue", "give-up")),
         *(f"{group}{partition}/{verb}" for verb in ("release", "skip", "dead-letter")),
     ]
     return {
