@@ -30,8 +30,8 @@ constexpr std::pair<std::string_view, std::string_view> kBinaryFormats[] = {
     {"\x1f\x8b", "is compressed with gzip; decompress it first, with `gzip -dc`"},
     {"\x28\xb5\x2f\xfd", "is compressed with zstd; decompress it first, with `zstd -dc`"},
     {"PK\x03\x04", "is a ZIP archive or a spreadsheet, not text; extract or export the text first"},
-    {"PAR1\x15", "is a Parquet file, not text; export its rows as JSON lines first"},
-    {"Obj\x01", "is an Avro file, not text; export its records as JSON lines first"}};
+    {"PAR1\x15", "is a Parquet file, not text; export its rows as JSON first"},
+    {"Obj\x01", "is an Avro file, not text; export its records as JSON first"}};
 
 // Enough for the UTF-8 of `bytes` of any encoding, and of a character that earlier bytes began.
 constexpr std::size_t decoded_bytes_max(std::size_t bytes) {
@@ -53,11 +53,51 @@ void write_nul(const void*, UConverterToUnicodeArgs* arguments, const char*, std
   ucnv_cbToUWriteUChars(arguments, u"", 1, 0, error);
 }
 
-bool is_invisible(UChar32 character) {
-  return u_isgraph(character) == 0;
+// Returns the character that has the byte at `position`, or a negative number if that is not UTF-8.
+UChar32 character_at(std::string_view text, std::size_t position) {
+  const auto* bytes = reinterpret_cast<const std::uint8_t*>(text.data());
+  UChar32 character = 0;
+  U8_GET(bytes, 0, static_cast<std::int32_t>(position), static_cast<std::int32_t>(text.size()), character);
+  return character;
+}
+
+// Returns the size of the character that has the byte at `position` if it is invisible, and otherwise 0.
+std::size_t invisible_bytes_at(std::string_view text, std::size_t position) {
+  const UChar32 character = text.empty() ? U_SENTINEL : character_at(text, position);
+  return character >= 0 && u_isgraph(character) == 0 ? static_cast<std::size_t>(U8_LENGTH(character)) : 0;
 }
 
 }  // namespace
+
+std::optional<std::string_view> binary_format_fault(std::string_view bytes) {
+  for (const auto& [signature, what] : kBinaryFormats)
+    if (bytes.starts_with(signature)) return what;
+  return std::nullopt;
+}
+
+std::optional<ByteOrderMark> byte_order_mark_of(std::string_view bytes) {
+  const auto size = static_cast<std::int32_t>(std::min(bytes.size(), kSignatureBytesMax));
+  UErrorCode error = U_ZERO_ERROR;
+  std::int32_t mark_bytes = 0;
+  const char* encoding = ucnv_detectUnicodeSignature(bytes.data(), size, &mark_bytes, &error);
+  // The mark of UTF-7 is `+/v8`, with which a secret in base64 may begin.
+  if (encoding == nullptr || std::string_view(encoding) == "UTF-7") return std::nullopt;
+  return ByteOrderMark{encoding, static_cast<std::size_t>(mark_bytes)};
+}
+
+std::string_view without_padding(std::string_view text) {
+  while (const std::size_t bytes = invisible_bytes_at(text, 0)) text.remove_prefix(bytes);
+  while (const std::size_t bytes = invisible_bytes_at(text, text.size() - 1)) text.remove_suffix(bytes);
+  return text;
+}
+
+std::optional<std::string> padding_fault(std::string_view secret) {
+  for (const std::size_t position : {std::size_t{0}, secret.size() - 1})
+    if (invisible_bytes_at(secret, position) > 0)
+      return fmt::format("{} with a space or an invisible character (U+{:04X}); remove it",
+                         position == 0 ? "begins" : "ends", character_at(secret, position));
+  return std::nullopt;
+}
 
 struct TextDecoder::State {
   ~State() {
@@ -78,19 +118,13 @@ struct TextDecoder::State {
 };
 
 Status TextDecoder::State::choose_encoding() {
-  for (const auto& [signature, what] : kBinaryFormats)
-    if (head.starts_with(signature)) return Error{Errc::invalid, std::string(what)};
-
-  UErrorCode error = U_ZERO_ERROR;
-  std::int32_t mark_bytes = 0;
-  const char* marked =
-      ucnv_detectUnicodeSignature(head.data(), static_cast<std::int32_t>(head.size()), &mark_bytes, &error);
-  // The mark of UTF-7 is `+/v8`, with which a secret in base64 may begin.
-  if (marked != nullptr && std::string_view(marked) != "UTF-7") {
-    encoding = marked;
-    head.erase(0, static_cast<std::size_t>(mark_bytes));
+  if (const auto fault = binary_format_fault(head)) return Error{Errc::invalid, std::string(*fault)};
+  if (const auto mark = byte_order_mark_of(head)) {
+    encoding = mark->encoding;
+    head.erase(0, mark->bytes);
   }
 
+  UErrorCode error = U_ZERO_ERROR;
   from = open_converter(encoding);
   ucnv_setToUCallBack(from.getAlias(), write_nul, nullptr, nullptr, nullptr, &error);
   return {};
@@ -187,17 +221,7 @@ Result<std::string_view> secret_in(std::string_view text) {
     text.remove_prefix(newline + 1);
   if (text.find('\n') != text.npos) return text;  // PEM or a list, whose parser skips white space
 
-  // Whoever shares the secret may or may not count such a character.
-  const auto* bytes = reinterpret_cast<const std::uint8_t*>(text.data());
-  const auto size = static_cast<std::int32_t>(text.size());
-  for (const std::int32_t position : {0, size - 1}) {
-    UChar32 character = 0;
-    U8_GET(bytes, 0, position, size, character);
-    if (is_invisible(character))
-      return Error{Errc::invalid,
-                   fmt::format("{} with a space or an invisible character (U+{:04X}); remove it",
-                               position == 0 ? "begins" : "ends", character)};
-  }
+  if (auto fault = padding_fault(text)) return Error{Errc::invalid, *std::move(fault)};
   return text;
 }
 

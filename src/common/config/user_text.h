@@ -6,12 +6,31 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/result.h"
 
 namespace queen::config {
+
+// Returns the end of a sentence about `bytes`, with a remedy, if they start as a binary format such as gzip
+// does.
+std::optional<std::string_view> binary_format_fault(std::string_view bytes);
+
+struct ByteOrderMark {
+  const char* encoding;  // such as UTF-16LE
+  std::size_t bytes;
+};
+std::optional<ByteOrderMark> byte_order_mark_of(std::string_view bytes);
+
+// Returns `text` without the spaces, control characters and other invisible characters at its ends. Bytes
+// that are not UTF-8 stay.
+std::string_view without_padding(std::string_view text);
+
+// Returns the end of a sentence about a secret that has such padding, which those who share it may or may not
+// count.
+std::optional<std::string> padding_fault(std::string_view secret);
 
 // Decodes a file piece by piece. All errors are Errc::invalid, and end a sentence about the file. They never
 // quote it. Not thread-safe.

@@ -12,7 +12,6 @@ queen_add_module(auth
   keys.cc
   oidc.cc
   settings.cc
-  subject.cc
   token_signer.cc
   token_verifier.cc)
 target_link_libraries(queen_auth

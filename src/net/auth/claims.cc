@@ -7,9 +7,9 @@
 
 #include "auth/json_fields.h"
 #include "auth/oidc.h"
-#include "auth/subject.h"
 #include "base/ids.h"
 #include "base/time_units.h"
+#include "config/user_text.h"
 
 namespace queen::auth {
 namespace {
@@ -59,7 +59,7 @@ Result<std::string> read_subject(const boost::json::object& claims) {
   if (value->get_string().size() > kSubjectBytesMax)
     return invalid_token(fmt::format("Token claim sub is longer than {} bytes", kSubjectBytesMax));
   const std::string_view subject = string_field(claims, "sub");
-  if (without_padding(subject) != subject)
+  if (config::without_padding(subject) != subject)
     return invalid_token("Token claim sub begins or ends with a space or an invisible character");
   return std::string(subject);
 }

@@ -2,6 +2,7 @@
 
 #include "base/strings.h"
 #include "config/address.h"
+#include "config/user_text.h"
 
 namespace queen::auth {
 namespace {
@@ -20,6 +21,7 @@ void read_jwt_secret(Reader& in, JwtSettings& jwt) {
   if (secret.find("-----BEGIN ") != std::string::npos)
     in.fail("JWT_SECRET is invalid: it is a PEM key; put a public key in JWT_PUBLIC_KEY");
   in.check_length("JWT_SECRET", secret, kBytesMin);
+  if (const auto fault = config::padding_fault(secret)) in.unsafe(in["JWT_SECRET"], *fault);
   jwt.tokens.keys.push_back(hmac_key(secret));
 }
 

@@ -4,8 +4,8 @@
 
 #include <set>
 
-#include "auth/subject.h"
 #include "broker/broker.h"
+#include "config/user_text.h"
 #include "machine/model/data_version.h"
 #include "request/access_rules.h"
 #include "request/names.h"
@@ -32,7 +32,7 @@ bool Text::read(const JsonValue& json) {
 
 bool ClientSubject::read(const JsonValue& json) {
   return Text::read(json) && size() <= 128 && is_utf8(*this) &&
-         auth::without_padding(*this).size() == size() &&
+         config::without_padding(*this).size() == size() &&
          std::ranges::none_of(*this, [](unsigned char c) { return c < ' ' || c == 0x7f; });
 }
 

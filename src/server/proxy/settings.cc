@@ -4,6 +4,7 @@
 #include "auth/browser_policy.h"
 #include "base/text.h"
 #include "config/reader.h"
+#include "config/user_text.h"
 #include "proxy/directory/model.h"
 #include "proxy/gateway/client_address.h"
 #include "proxy/users/passwords.h"
@@ -83,6 +84,8 @@ void read_control(config::Reader& in, ControlSettings& out) {
   out.bootstrap_email = lower_ascii(out.bootstrap_email);
   out.bootstrap_password = in.secret("QUEEN_PROXY_BOOTSTRAP_PASSWORD",
                                      "Initial password of that admin. If unset, the admin cannot log in.");
+  if (const auto fault = config::padding_fault(out.bootstrap_password))
+    in.unsafe(in["QUEEN_PROXY_BOOTSTRAP_PASSWORD"], *fault);
   out.bootstrap_api_key = trim(
       in.secret("QUEEN_PROXY_BOOTSTRAP_API_KEY",
                 "API key with every scope to add to the bootstrap tenant's cluster. Must start with qk_."));

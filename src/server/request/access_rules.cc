@@ -1,8 +1,8 @@
 #include "request/access_rules.h"
 
-#include "auth/subject.h"
 #include "base/log.h"
 #include "base/text.h"
+#include "config/user_text.h"
 #include "machine/model/system_namespaces.h"
 #include "query/state/kv_reads.h"
 #include "request/request_policy.h"
@@ -160,7 +160,7 @@ SubjectRules AccessRules::get(broker::Broker& broker, std::string_view tenant, s
 std::optional<RequestError> AccessRules::check_subject(std::string_view subject,
                                                        const http::Principal* sender) {
   constexpr std::size_t kBytesMax = 300;  // fits `user:` and an email address
-  const std::string_view visible = auth::without_padding(subject);
+  const std::string_view visible = config::without_padding(subject);
   if (visible.empty() || subject.size() > kBytesMax || !is_utf8(subject))
     return RequestError{ErrorCode::bad_request,
                         fmt::format("subject must have 1 to {} bytes of UTF-8, and not be blank", kBytesMax)};

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/text.h"
+#include "config/user_text.h"
 #include "wire/client_forms.h"
 
 namespace queen::request {
@@ -40,16 +41,6 @@ bool is_too_deep(std::string_view json) {
   return depth > kNestingMax;
 }
 
-struct ForeignFormat {
-  std::string_view magic, problem;
-};
-constexpr ForeignFormat kForeignFormats[] = {{"\x1f\x8b", "is compressed with gzip; decompress it"},
-                                             {"\x28\xb5\x2f\xfd", "is compressed with zstd; decompress it"},
-                                             {"PK\x03\x04", "is a ZIP archive; extract it"},
-                                             {"PAR1", "is a Parquet file; convert it to JSON"},
-                                             {"\xff\xfe", "is UTF-16; convert it to UTF-8"},
-                                             {"\xfe\xff", "is UTF-16; convert it to UTF-8"}};
-
 }  // namespace
 
 bool names_fit(std::string_view tenant, std::string_view queue, std::string_view partition,
@@ -74,11 +65,14 @@ void remove_byte_order_mark(std::string& body) {
 }
 
 std::optional<RequestError> check_is_text(std::string_view body) {
-  for (const auto& [magic, problem] : kForeignFormats)
-    if (body.starts_with(magic))
-      return RequestError{ErrorCode::bad_body, fmt::format("the body {}", problem)};
-  if (!is_utf8(body)) return RequestError{ErrorCode::bad_body, "the body is not UTF-8"};
-  return std::nullopt;
+  if (const auto fault = config::binary_format_fault(body))
+    return RequestError{ErrorCode::bad_body, fmt::format("the body {}", *fault)};
+  if (is_utf8(body)) return std::nullopt;
+
+  if (const auto mark = config::byte_order_mark_of(body); mark && std::string_view(mark->encoding) != "UTF-8")
+    return RequestError{ErrorCode::bad_body,
+                        fmt::format("the body is {}; convert it to UTF-8", mark->encoding)};
+  return RequestError{ErrorCode::bad_body, "the body is not UTF-8"};
 }
 
 RequestResult<JsonValue> body_value(std::string_view body) {

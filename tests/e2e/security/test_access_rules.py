@@ -95,7 +95,10 @@ def test_a_malformed_grant_is_refused_with_its_field_and_rule_and_so_is_its_toke
     assert call(node, ROOT, path=RULES).json()["subjects"] == []
 
 
-@pytest.mark.parametrize("padded", ["carol ", " carol", "carol\n", "carol\u00a0", "\ufeffcarol"])
+@pytest.mark.parametrize(
+    "padded",
+    [" carol", "\ufeffcarol", *("carol" + end for end in " \n\u00a0\u200e\u202c\u2060\u2009\u202f\u3000\u00ad")],
+)
 def test_a_padded_subject_is_refused_in_a_rule_a_check_and_a_token(node, padded):
     question = {"subject": padded, "op": "produce", "queue": "a"}
     for response in (
