@@ -25,9 +25,21 @@ bool is_blank(std::string_view text) {
   return text.find_first_not_of(" \t\r\n") == text.npos;
 }
 
+constexpr std::string_view kQueenPrefix = "QUEEN_";
+
+bool has_prefix_in_any_case(std::string_view name, std::string_view prefix) {
+  return lower_ascii(name.substr(0, prefix.size())) == lower_ascii(prefix);
+}
+
 // Other variables of the environment may belong to other programs.
 bool has_our_prefix(std::string_view name) {
-  return name.starts_with("QUEEN_") || name.starts_with("JWT_");
+  return has_prefix_in_any_case(name, kQueenPrefix) || has_prefix_in_any_case(name, "JWT_");
+}
+
+// Removes QUEEN_ from the name, or adds it. Most settings have it, but not all.
+std::string with_prefix_toggled(const std::string& name) {
+  return has_prefix_in_any_case(name, kQueenPrefix) ? name.substr(kQueenPrefix.size())
+                                                    : std::string(kQueenPrefix) + name;
 }
 
 // Whether no other program would use a name like this one, as it might `port` or LOGLEVEL.
@@ -272,7 +284,8 @@ bool Reader::is_known(std::string_view name) const {
 }
 
 std::string Reader::nearest_name(const std::string& name) const {
-  if (const auto intended = intended_name(name, known_names_)) return std::string(*intended);
+  for (const std::string& form : {name, with_prefix_toggled(name)})
+    if (const auto intended = intended_name(form, known_names_)) return std::string(*intended);
 
   // A variable of the tests is never suggested for a setting.
   const auto distance = [&name](const std::string& known) {
@@ -298,14 +311,17 @@ Status Reader::check_names() {
     if (setting.is_secret()) ours.push_back(ours.back() + "_FILE");
   }
 
-  constexpr std::string_view kPrefix = "QUEEN_";
   for (const auto& [name, value] : sources_.environment) {
     if (is_known(name)) continue;
+    const std::string toggled = with_prefix_toggled(name);
     auto intended = intended_name(name, ours);
-    if (!intended && name.starts_with(kPrefix)) intended = intended_name(name.substr(kPrefix.size()), ours);
+    if (!intended && has_prefix_in_any_case(name, kQueenPrefix)) intended = intended_name(toggled, ours);
     if (intended)
       return Error{Errc::invalid, fmt::format("{} is not a setting; write {}, or unset it", name, *intended)};
-    if (has_our_prefix(name))
+
+    const bool may_lack_prefix =
+        std::ranges::count(ours, toggled) > 0 && find(toggled).origin == Origin::unset;
+    if (has_our_prefix(name) || may_lack_prefix)
       warnings_.push_back({name, "", "no such setting; the nearest name is " + nearest_name(name)});
   }
   return {};

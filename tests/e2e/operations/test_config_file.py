@@ -98,12 +98,48 @@ def test_secrets_are_masked(check, work):
         ("", {"JWT_AUDIANCE": "queen"}, "JWT_AUDIANCE is not a setting; write JWT_AUDIENCE"),
         ("", {"jwt_enabled": "true"}, "write JWT_ENABLED"),
         ("", {"QUEEN_JWT_ENABLED": "true"}, "write JWT_ENABLED"),
+        ("", {"queen_jwt_enabled": "true"}, "write JWT_ENABLED"),
     ],
 )
 def test_a_misspelled_setting_or_an_unknown_key_is_refused(check, text, environment, error):
     result = check(text, **environment)
     assert result.returncode == 1
     assert error in result.stderr
+
+
+@pytest.mark.parametrize(
+    "name,meant",
+    [
+        ("ENCRYPTION_KEY", "QUEEN_ENCRYPTION_KEY"),
+        ("RAFT_TOKEN_FILE", "QUEEN_RAFT_TOKEN_FILE"),
+        ("QUEEN_PORT", "PORT"),
+        ("QUEEN_LOG_LEVEL", "LOG_LEVEL"),
+    ],
+)
+def test_a_variable_with_a_missing_or_an_extra_prefix_warns_with_the_setting(check, name, meant):
+    result = check("", **{name: SECRET})
+    assert result.returncode == 0
+    assert f"{name}: no such setting; the nearest name is {meant}\n" in result.stderr
+
+
+PROXY = {
+    "QUEEN_PROXY_EMBEDDED": "true",
+    "QUEEN_PROXY_BOOTSTRAP_TENANT": "acme",
+    "QUEEN_PROXY_BOOTSTRAP_EMAIL": "ada@a.example",
+}
+
+
+@pytest.mark.parametrize(
+    "name,others", [("JWT_SECRET", {"JWT_ENABLED": "true"}), ("QUEEN_PROXY_BOOTSTRAP_PASSWORD", PROXY)]
+)
+def test_a_variable_whose_newline_would_be_part_of_the_secret_is_unsafe(check, name, others):
+    settings = others | {name: SECRET + "\n"}
+    result = check("", **settings)
+    assert result.returncode == 1
+    assert f"{name} ends with a space or an invisible character (U+000A)" in result.stderr
+
+    allowed = check("", **settings, QUEEN_ALLOW_UNSAFE_SETTINGS="true")
+    assert f"{name}=<set:{len(SECRET) + 1} chars>" in allowed.stdout
 
 
 def test_the_variables_of_kubernetes_services_are_not_settings(check):
