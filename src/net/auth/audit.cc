@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 
+#include "auth/bearer.h"
 #include "base/mutex.h"
 #include "base/text.h"
 #include "base/time_units.h"
@@ -19,6 +20,15 @@ static_assert(kAuditedMethods.size() == static_cast<std::size_t>(http::Method::o
 std::string audited_text(std::string_view text) {
   return to_valid_utf8(text.substr(0, kAuditedTextBytesMax)) +
          (text.size() > kAuditedTextBytesMax ? "[truncated]" : "");
+}
+
+// A call is refused if it has an API key where its id belongs, and the key must not reach the log.
+std::string without_api_key(std::string target) {
+  const std::size_t prefix = target.find(kApiKeyPrefix);
+  if (prefix == target.npos) return target;
+  const std::size_t begin = prefix + kApiKeyPrefix.size();
+  target.replace(begin, target.find_first_of("/?&", begin) - begin, "[masked]");
+  return target;
 }
 
 // The header has its own field because it is only the client's claim, and the broker may ignore it.
@@ -81,7 +91,7 @@ http::ResponseFilter AuditLog::call(const http::Request& request, std::string_vi
       if (*suppressed > 0) log = log.with_field({"suppressed", *suppressed});
     }
     // A call that may have had an effect keeps its whole query, or padding could hide what it acted on.
-    if (response.status / 100 == 4) path = audited_text(path);
+    if (response.status / 100 == 4) path = audited_text(without_api_key(std::move(path)));
     log.info("call", {{"actor", who},
                       {"address", address},
                       {"method", kAuditedMethods.at(static_cast<std::size_t>(method))},

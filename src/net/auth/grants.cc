@@ -123,6 +123,12 @@ class Pattern {
     return is_prefix_ || (rest.empty() && names.form == Names::Form::one);
   }
 
+  // Returns whether, in a name that it covers, the subject overlaps or adjoins the bytes from `begin` to
+  // `end`.
+  bool has_subject_at(std::size_t begin, std::size_t end, std::string_view subject) const {
+    return has_subject_ && head_.size() <= end && head_.size() + subject.size() >= begin;
+  }
+
  private:
   char head_end_ = 0;
   std::string_view head_, tail_;  // before and after `{sub}`
@@ -239,7 +245,8 @@ struct Grants::Matcher {
 
   // Returns whether it lets the subject create the queue `label.part`, and leaves it no choice of that label.
   // `a.*` spells out the namespace of `a.billing`, and `a.billing.*` also the task. A grant on every queue
-  // counts too, because no label is then another's.
+  // counts too, because no label is then another's. `{sub}` spells out nothing, because the grant's author
+  // does not choose the subject.
   bool spells_out(const Resource& label, std::string_view subject) const {
     using enum Action;
     const bool creates_queues = (kind == ResourceKind::queue || kind == ResourceKind::timers) &&
@@ -249,7 +256,10 @@ struct Grants::Matcher {
 
     const std::string_view queue = label.part.text;
     const std::size_t start = label.kind == ResourceKind::task_label ? queue.find('.') + 1 : 0;
-    const Names with_longer_labels = Names::starting_with(queue.substr(0, start + label.name.text.size()));
+    const std::size_t end = start + label.name.text.size();
+    if (name.has_subject_at(start, end, subject)) return false;
+
+    const Names with_longer_labels = Names::starting_with(queue.substr(0, end));
     return !name.covers(with_longer_labels, subject) || name.covers(Names::every(), {});
   }
 

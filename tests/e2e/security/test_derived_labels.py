@@ -65,7 +65,8 @@ def test_a_prefix_does_not_reach_the_workers_of_a_task(node, admin):
     [
         ("{shop}*", False, False),
         ("{shop}.*", True, False),
-        ("{sub}.*", True, False),
+        ("{sub}.*", False, False),
+        ("{sub}.billing.eu", False, True),
         ("{shop}.bill*", True, False),
         ("{shop}.billing.*", True, True),
         ("{shop}.billing.eu", True, True),
@@ -75,6 +76,12 @@ def test_a_prefix_does_not_reach_the_workers_of_a_task(node, admin):
 def test_a_queue_gets_the_labels_that_the_grant_spells_out(node, admin, shop, pattern, has_namespace, has_task):
     push(Caller(node.port, token_with(on(pattern.replace("{shop}", shop)), subject=shop)), f"{shop}.billing.eu")
     assert labels_of(admin, f"{shop}.billing.eu") == (shop if has_namespace else None, "billing" if has_task else None)
+
+
+@pytest.mark.parametrize("subject", ["billing", "billing.eu"])
+def test_a_subject_does_not_choose_the_task(node, admin, shop, subject):
+    push(Caller(node.port, token_with(on(shop + ".{sub}"), subject=subject)), f"{shop}.{subject}")
+    assert labels_of(admin, f"{shop}.{subject}") == (shop, None)
 
 
 def test_a_grant_on_the_label_gives_it(node, admin, shop):

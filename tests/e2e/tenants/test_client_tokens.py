@@ -342,6 +342,20 @@ def test_a_subject_that_no_credential_has_is_refused_with_the_right_one(tenant):
     assert tenant.get("/api/v1/access/rules").json()["subjects"] == []
 
 
+@pytest.mark.parametrize("form", ["{}", "key:{}", "{} ", "Bearer {}"])
+def test_an_api_key_is_refused_as_a_subject_and_not_repeated(proxy, tenant, form):
+    secret = "qk_live_" + "5ecre7" * 6
+    written = form.format(secret)
+    for response in (
+        tenant.request("PUT", "/api/v1/access/rules/" + urllib.parse.quote(written, safe=""), {"grants": []}),
+        tenant.post("/api/v1/access/check", {"subject": written, "op": "read", "queue": "q"}),
+    ):
+        assert response.status_code == 400
+        assert "write key:<id>" in response.text
+        assert secret not in response.text
+    assert secret not in proxy.broker.log()
+
+
 def test_a_padded_client_can_be_neither_blocked_nor_minted(fleet):
     assert control(fleet, "POST", "/blocks", {"sub": "dev-1 "}).status_code == 400
     assert fleet.post(TOKENS, {"sub": "dev-1 "}).status_code == 400

@@ -162,8 +162,7 @@ Outcome edit_rules(Invocation& in, RuleEdit edit) {
     if (version.json() == tried_version) break;  // the conflict was not with another writer
     tried_version = version.json();
     if (edit == RuleEdit::revoke && version.is_nothing())
-      return {Exit::user,
-              rules["subject"].text() + " has never had a rule; to limit it, grant what it needs"};
+      return {Exit::user, "the subject has never had a rule; to limit it, grant what it needs"};
     const auto grants = edited_grants(rules["grants"], named->body, ops, edit);
     if (!grants) {
       in.out().result(*body, "Nothing was changed");

@@ -2,6 +2,7 @@
 
 #include <fmt/ranges.h>
 
+#include "auth/bearer.h"
 #include "base/ids.h"
 #include "base/text.h"
 
@@ -9,6 +10,12 @@ namespace queen::proxy {
 namespace {
 
 constexpr std::string_view kKeySubjectPrefix = "key:", kUserSubjectPrefix = "user:";
+
+// Also finds one after `key:` or `Bearer `.
+bool has_api_key(std::string_view name) {
+  return name.substr(name.find_last_of(": ") + 1).starts_with(auth::kApiKeyPrefix) &&
+         name.find('@') == name.npos;
+}
 
 // Returns the subjects of the keys and the user that `name` refers to, in any of the ways in which people do.
 std::vector<std::string> subjects_meant_by(const Directory& directory, std::string_view workspace_id,
@@ -34,6 +41,11 @@ std::vector<std::string> subjects_meant_by(const Directory& directory, std::stri
 std::optional<RequestError> check_rule_subject(const Context& context, std::string_view workspace_id,
                                                std::string_view name) {
   const std::string lower = lower_ascii(name);
+  if (has_api_key(name))
+    return RequestError{
+        ErrorCode::bad_request,
+        "the subject is an API key itself, which is a secret; write key:<id> with the key's id"};
+
   const bool is_person =
       (lower.starts_with("https://") || lower.starts_with("http://")) && name.find('#') != name.npos;
   if (is_person) return std::nullopt;
