@@ -3,6 +3,7 @@
 #include <boost/container/small_vector.hpp>
 #include <cmath>
 #include <ranges>
+#include <set>
 
 #include "base/spelling.h"
 #include "base/time_units.h"
@@ -94,6 +95,14 @@ struct Site {
     const bool own_reason = fault == Fault::missing && !rule.missing_reason_text.empty();
     return {{code, std::move(text)}, fault, name, own_reason ? rule.missing_reason_text : rule.reason_text};
   }
+
+  // Only the sender knows which of the two values is meant.
+  ReadError repeated(std::string_view key) const {
+    return {{code, fmt::format("{} occurs twice in {}; send it once", json_string(key), name)},
+            Fault::invalid,
+            name,
+            rule.reason_text};
+  }
 };
 
 std::optional<ReadError> read_value(const JsonValue& json, const Shape& shape, void* out, const Site& site);
@@ -111,8 +120,11 @@ std::optional<ReadError> read_object(const JsonValue& json, const Shape& shape, 
     if (!unescaped) return site.error(shape, Fault::invalid);
     const std::string_view name = key.escaped ? *unescaped : key.unquoted();
     for (std::size_t i = 0; i < found.size() && !name.empty(); ++i) {
-      if (name == shape.fields[i].name) found[i].value = value;
-      if (name == shape.fields[i].rule->alias_name) found[i].alias = value;
+      const bool is_name = name == shape.fields[i].name;
+      if (!is_name && name != shape.fields[i].rule->alias_name) continue;
+      JsonValue& kept = is_name ? found[i].value : found[i].alias;
+      if (!kept.text.empty() && site.source == Source::client) return site.repeated(name);
+      kept = value;
     }
   }
   for (std::size_t i = 0; i < found.size(); ++i) {
@@ -157,9 +169,11 @@ std::optional<ReadError> read_map(const JsonValue& json, const Shape& shape, voi
   shape.clear(out);
   JsonScanner scanner(json.text);
   scanner.enter_object();
+  std::set<std::string> names;
   for (JsonValue key, value; scanner.next_field(key) && scanner.value(value);) {
     const auto name = string_of(key);
     if (!name) return site.error(shape, Fault::invalid);
+    if (site.source == Source::client && !names.insert(*name).second) return site.repeated(*name);
     if (auto error = read_value(value, element, shape.add(out, 0, *name), site.of_element(element)))
       return error;
   }

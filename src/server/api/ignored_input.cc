@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cctype>
 
+#include "api/group_names.h"
 #include "api/route.h"
 #include "api/routes/messages.h"
 #include "base/invariant.h"
@@ -18,21 +19,17 @@ namespace {
 
 constexpr std::size_t kRouteParametersMax = 64;
 
-// Routes differ in what they call the consumer group. A pop without it would take another group's messages.
-constexpr std::array<std::string_view, 2> kGroupParameters{"consumerGroup", "group"};
-
 UnknownName default_treatment(const Route& route) {
   const bool deletes = route.method == Method::del && route.permission.access != Access::read_only;
   return deletes ? UnknownName::reject : UnknownName::reject_misspelled;
 }
 
-// Returns the route's name for the consumer group, if the unknown parameter `name` is the other one.
-std::optional<std::string_view> group_parameter_for(std::string_view name,
-                                                    std::span<const std::string_view> known) {
-  const auto is_sent = [name](std::string_view one) { return is_same_name(name, one); };
-  if (std::ranges::none_of(kGroupParameters, is_sent)) return std::nullopt;
-  const auto own = std::ranges::find_first_of(known, kGroupParameters);
-  return own != known.end() ? std::optional(*own) : std::nullopt;
+// Returns the name among `known` of which the unknown `name` is a synonym or a misspelling.
+std::optional<std::string_view> name_meant_by(std::string_view name,
+                                              std::span<const std::string_view> known) {
+  if (is_name_for_group(name))
+    if (const auto own = std::ranges::find_if(known, is_name_for_group); own != known.end()) return *own;
+  return intended_name(name, known);
 }
 
 }  // namespace
@@ -46,7 +43,7 @@ void IgnoredInput::add_unknown(std::string_view parent, std::string_view name,
 
 bool IgnoredInput::reject_misspelled(std::string_view parent, std::string_view name,
                                      std::span<const std::string_view> known) {
-  const auto meant = intended_name(name, known);
+  const auto meant = name_meant_by(name, known);
   if (meant) reject_unknown(parent, name, meant);
   return meant.has_value();
 }
@@ -138,8 +135,6 @@ void KnownInput::check_query(std::string_view query, IgnoredInput& out) const {
     const auto index = static_cast<std::size_t>(std::ranges::find(query_, name) - query_.begin());
     if (const auto* input = find_unsupported("query", name); input != nullptr && !parameter->second.empty())
       out.reject(*input);
-    else if (const auto meant = index == query_.size() ? group_parameter_for(name, query_) : std::nullopt)
-      out.reject_unknown("query", name, meant);
     else if (index == query_.size())
       out.add_unknown("query", name, query_, outer_);
     else if (!values[index])

@@ -15,17 +15,38 @@ from queue_ops import queue_names
 
 ITEM = {"queue": "q", "payload": 1}
 PUSH = json.dumps({"items": [ITEM]}).encode()
+GROUP_SYNONYMS = ["group", "groupId", "group_id", "cg", "consumerGroupId", "consumerGroupName"]
 
 
 def post_bytes(broker, path: str, body: bytes | str, **more):
     return broker.session.post(broker.url("/api/v1/" + path), data=body, timeout=60, **more)
 
 
-@pytest.mark.parametrize("name", ["consumer_group", "consumerGrop", "group"])
+@pytest.mark.parametrize("name", ["consumer_group", "consumerGrop", *GROUP_SYNONYMS])
 def test_a_pop_with_a_misnamed_group_leaves_the_messages_of_the_workers(broker, name):
     broker.push([ITEM])
     assert_error(broker.get("/api/v1/pop/queue/q", autoAck="true", **{name: "audit"}), 400, "use consumerGroup")
     assert broker.pop("q")["messages"][0]["deliveryAttempt"] == 1
+
+
+def test_an_ack_with_a_misnamed_group_does_not_complete_the_message_of_the_workers(broker):
+    broker.push([ITEM])
+    message = broker.pop("q")["messages"][0]
+    ack = {name: message[name] for name in ("transactionId", "partitionId")}
+    for name in GROUP_SYNONYMS:
+        group = {name: "audit"}
+        assert_error(broker.post("/api/v1/ack", ack | group), 400, "use consumerGroup")
+        assert_error(broker.post("/api/v1/ack/batch", {"acknowledgments": [ack | group]}), 400, "as consumerGroup")
+        operation = {"type": "ack"} | ack | group
+        assert_error(broker.post("/api/v1/transaction", {"operations": [operation]}), 400, "use consumerGroup")
+
+    [result] = broker.post("/api/v1/ack/batch", {"acknowledgments": [message]}).json()
+    assert (result["success"], result["noop"]) == (True, False)
+
+
+def test_an_ephemeral_ack_with_a_misnamed_group_is_refused(broker):
+    body = {"queue": "e", "consumerGroup": "audit", "acks": [{"id": "x"}]}
+    assert_error(broker.post("/api/v1/ephemeral/ack", body), 400, "use group")
 
 
 @pytest.mark.shares_broker
@@ -33,6 +54,7 @@ def test_a_pop_with_a_misnamed_group_leaves_the_messages_of_the_workers(broker, 
     "target, named",
     [
         ("pop/queue/q?partition=3", "/partition/NAME"),
+        ("pop?namespace=ns&partition=p20", "/partition/NAME"),
         ("pop/queue/q?consumerGroup=a&consumerGroup=b", "'consumerGroup' occurs twice"),
         ("pop/queue/q?leaseSeconds=-30", "leaseSeconds must be between 0 and 2147483647 seconds"),
         ("ephemeral/pop?queue=q&consumerGroup=audit", "use group"),
@@ -52,6 +74,7 @@ def test_a_read_is_refused_instead_of_widened(broker, target, named):
         ({"options": {"encryption_enabled": True}}, "use encryptionEnabled"),
         ({"encryption_enabled": True}, "use encryptionEnabled"),
         ({"encryptionEnabled": True, "options": {"leaseTime": 5}}, "move it into options"),
+        ({"encryptionEnabled": True, "options": {"encryptionEnabled": False}}, "send it once"),
         ({"rateLimit": {"messages": 1, "seconds": 1, "Burst": 5}}, "use burst"),
         ({"options": {"retentionSeconds": -5}}, "retentionSeconds must be between 0 and 2147483647 seconds"),
         ({"options": {"leaseTime": -30}}, "leaseTime must be between 1 and 2147483647 seconds"),
@@ -61,6 +84,14 @@ def test_a_read_is_refused_instead_of_widened(broker, target, named):
 def test_configure_stores_nothing_of_a_request_that_it_would_misread(broker, fields, named):
     assert_error(broker.post("/api/v1/configure", {"queue": "q", **fields}), 400, named)
     assert queue_names(broker) == []
+
+
+def test_configure_takes_an_option_beside_options_if_both_have_the_same_value(broker):
+    limit = {"messages": 5, "seconds": 1}
+    body = {"queue": "q", "rateLimit": limit, "options": {"rateLimit": dict(reversed(limit.items()))}}
+    configured = broker.post("/api/v1/configure", body).json()
+    assert configured["options"]["rateLimit"]["messages"] == 5
+    assert "warnings" not in configured
 
 
 @pytest.mark.parametrize("option", ["retentionSeconds", "completedRetentionSeconds"])
@@ -95,6 +126,15 @@ def test_an_ephemeral_queue_cannot_be_longer_than_the_node_allows(broker):
 def test_a_repeated_field_is_refused(broker, path, body, name):
     assert_error(post_bytes(broker, path, body), 400, f"'{name}' occurs twice")
     assert queue_names(broker) == []
+
+
+def test_a_repeated_field_is_refused_by_routes_that_read_their_own_bodies(make_broker):
+    node = make_broker("plain").start()
+    body = '{"queue":"e","options":{"maxLength":1,"maxLength":2}}'
+    assert_error(post_bytes(node, "ephemeral/configure", body), 400, '"maxLength" occurs twice')
+
+    proxy = start_proxy(make_broker())
+    assert_error(proxy.cp("POST", "/tenants", b'{"slug":"acme","slug":"other"}'), 400, '"slug" occurs twice')
 
 
 def test_a_payload_may_repeat_a_field(broker):

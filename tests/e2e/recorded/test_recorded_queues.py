@@ -34,7 +34,7 @@ def test_configure(api):
         with_options(minPopWaitTime=0, dlqAfterMaxRetries=False, unknown={}),
         {"queue": "q", "namespace": "outer", "task": "t", "mode": "replace", "options": {"namespace": "inner"}},
         {"queue": "q", "leaseTime": 9, "namespace": "", "task": None, "mode": None, "options": None, "leasTime": 1},
-        {"queue": "q", "mode": "merge", "leaseTime": "x", "options": {"task": "", "leaseTime": 30}},
+        {"queue": "q", "mode": "merge", "leaseTime": 30, "options": {"task": "", "leaseTime": 30}},
         with_options(**{f"x{n}": n for n in range(40)}),
     )
     api.post_each(

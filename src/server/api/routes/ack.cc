@@ -1,6 +1,7 @@
 // Acks and lease renewal.
 #include <bitset>
 
+#include "api/group_names.h"
 #include "api/resources.h"
 #include "api/routes/messages.h"
 #include "wire/client_forms.h"
@@ -125,6 +126,18 @@ std::optional<RequestError> add_item(const JsonFields& fields, ParsedAck& out) {
   return std::nullopt;
 }
 
+// An item may be a popped message, which names its group. Only the group beside the list has an effect.
+std::optional<RequestError> check_item_group(const JsonFields& item, std::string_view group) {
+  for (const std::string_view name : item.names()) {
+    std::string named;
+    if (is_name_for_group(name) && optional_string(item, name, named) && !named.empty() && named != group)
+      return bad_body(
+          fmt::format("an acknowledgment names the group {}; send it as consumerGroup beside acknowledgments",
+                      request::quoted_excerpt(named)));
+  }
+  return std::nullopt;
+}
+
 std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
   constexpr std::size_t kUsualItemBytes = 100;
   JsonScanner scanner(list.text);
@@ -135,6 +148,8 @@ std::optional<RequestError> add_items(const JsonValue& list, ParsedAck& out) {
     if (!fields.read(scanner)) return bad_body("an acknowledgment must be an object");
     if (auto error = add_item(fields, out)) return error;
     check_names(fields, "body.acknowledgments", kAckItemFields, out.ignored);
+    if (out.ignored.empty()) continue;
+    if (auto error = check_item_group(fields, out.command.group)) return error;
   }
   return std::nullopt;
 }

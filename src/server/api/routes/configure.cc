@@ -1,5 +1,6 @@
 // Creates, changes and deletes queues, and sets the limits of their groups.
 #include <boost/describe/enum_to_string.hpp>
+#include <boost/json/parse.hpp>
 #include <cmath>
 
 #include "api/remnants.h"
@@ -41,13 +42,25 @@ bool has_field(std::string_view name) {
   return std::ranges::count(wire::kShape<T, wire::Use::read>.fields, name, &wire::Field::name) > 0;
 }
 
-// Refuses an option beside `options`, unless that has it too.
+bool is_same_json(const JsonValue& a, const JsonValue& b) {
+  boost::system::error_code error_of_a, error_of_b;
+  return boost::json::parse(a.text, error_of_a) == boost::json::parse(b.text, error_of_b) && !error_of_a &&
+         !error_of_b;
+}
+
+// Refuses an option beside `options`, unless that has it too, with the same value.
 std::optional<RequestError> check_nothing_beside(std::string_view body, const JsonFields& options) {
   const auto top = request::body_fields(body);
   if (!top) return top.error();
-  for (const std::string_view name : top->names())
-    if (has_field<OptionChanges>(name) && !has_field<Configure>(name) && options.find(name) == nullptr)
+  for (const std::string_view name : top->names()) {
+    if (!has_field<OptionChanges>(name) || has_field<Configure>(name)) continue;
+    const JsonValue* inside = options.find(name);
+    if (inside == nullptr)
       return bad_request(fmt::format("{} is beside options; move it into options", name));
+    if (!is_same_json(*inside, *top->find(name)))
+      return bad_request(
+          fmt::format("{} has one value in options and another beside it; send it once", name));
+  }
   return std::nullopt;
 }
 
@@ -156,13 +169,9 @@ std::vector<std::string> warnings_of(std::string_view body, const Configure& in,
          "stays true; to store plaintext, set endEncryption beside 'queue' (queenctl: --end-encryption)");
   const auto top = request::body_fields(body);
   const auto nested = JsonFields::of(wire::as_object(in.options));
-  for (const std::string_view name : top->names()) {
-    if (has_field<Configure>(name)) continue;
-    if (!has_field<OptionChanges>(name))
+  for (const std::string_view name : top->names())
+    if (!has_field<Configure>(name) && !has_field<OptionChanges>(name))
       warn(name, "is not a queue option and was ignored");
-    else if (nested)
-      warn(name, "was ignored, because 'options' has it too");
-  }
   if (nested)
     for (const std::string_view name : nested->names())
       if (!has_field<OptionChanges>(name)) warn(name, "is not a queue option and was ignored");

@@ -555,6 +555,8 @@ std::vector<Route> routes() {
           .describe("popPartition", "Lease messages of one partition",
                     "Returns nothing while another consumer of the group holds the partition."),
       pop_route<pop_discovery>("/api/v1/pop", kConsume.unproxied())
+          .unsupported({"query", "partition",
+                        "a partition in a pop by label; use /api/v1/pop/queue/QUEUE/partition/NAME"})
           .describe("popDiscovery", "Lease messages of the queues that have a label",
                     "Requires `namespace`, `task` or both. It never waits."),
   };
