@@ -6,12 +6,15 @@ import io
 import json
 import re
 import shlex
+import subprocess
 
 import pyarrow
 import pyarrow.parquet
 import pytest
+import requests
 
 from ctl_runner import Ctl, ndjson, scripted_server
+from harness import QUEENCTL
 from queue_ops import stored_payloads
 
 SAVED_AS = {
@@ -44,38 +47,85 @@ def push(request, ctl, queue, work):
     return run
 
 
-@pytest.mark.parametrize("lines", [["1", "2", "3", "4", "5"], ["7"] * 5], ids=["distinct", "equal"])
-def test_a_push_continues_with_the_whole_input_and_refuses_its_rest(push, node, queue, lines):
-    advised = advised_id(push([*lines[:2], "{oops", *lines[3:]], status=1).stderr)
+five_lines = pytest.mark.parametrize("lines", [["1", "2", "3", "4", "5"], ["7"] * 5], ids=["distinct", "equal"])
 
-    refusal = push(lines[2:], "--transaction-id", advised, status=1).stderr
-    assert "at least 5 lines, but this one has 3" in refusal
-    assert len(stored_payloads(node, queue, "Default")) == 2
 
-    assert json.loads(push(lines, "--transaction-id", advised).stdout)["duplicate"] == 2
+@five_lines
+def test_an_input_with_a_prefix_is_stored_whole_or_not_at_all_and_only_once(push, node, queue, lines):
+    error = push([*lines[:2], "{oops", *lines[3:]], "--transaction-id", "import", status=1).stderr
+    assert "line 3" in error
+    assert "Nothing was pushed" in error
+
+    assert json.loads(push(lines, "--transaction-id", "import").stdout)["queued"] == 5
+    assert json.loads(push(lines, "--transaction-id", "import").stdout)["duplicate"] == 5
     assert stored_payloads(node, queue, "Default") == [int(line) for line in lines]
 
 
-def test_a_bad_line_may_be_left_empty(push, node, queue):
-    advised = advised_id(push(["1", "x", "3"], "--transaction-id", "it's mine", status=1).stderr)
-    push(["1", "", "3"], "--transaction-id", advised)
-    assert stored_payloads(node, queue, "Default") == [1, 3]
+@five_lines
+def test_another_input_with_the_same_prefix_is_stored_in_full(push, node, queue, lines):
+    push(lines[:2], "--transaction-id", "import")
+    push(lines[2:], "--transaction-id", "import")
+    assert stored_payloads(node, queue, "Default") == [int(line) for line in lines]
 
 
-def test_the_rest_of_an_input_is_stored_under_the_prefix_of_the_whole(push, node, queue):
-    push(["1", "2", "x", "4", "5"], "--transaction-id", "import", status=1)
-    push(["3", "4", "5"], "--transaction-id", "import")
-    assert stored_payloads(node, queue, "Default") == [1, 2, 3, 4, 5]
+def test_a_file_with_a_bad_line_stores_nothing(ctl, node, queue, work):
+    (work / "input").write_text("1\n2\nx\n")
+    assert "Nothing was pushed" in ctl.error("push", queue, "-f", work / "input")
+    assert node.get(f"/api/v1/resources/queues/{queue}").status_code == 404
 
 
-def test_a_rest_that_is_too_large_to_count_in_advance_fails_afterwards(ctl, queue):
-    advised = advised_id(ctl.error("push", queue, stdin="7\n" + "x\n" * 100))
-    error = ctl.error("push", queue, "--transaction-id", advised, stdin="7\n" + (" " * 2**20 + "\n") * 66)
-    assert "the 1 that counted as duplicates may not be stored" in error
+def test_a_pipe_that_stops_says_from_which_line_to_continue(ctl, queue):
+    error = ctl.error("push", queue, stdin="7\n7\nx\n" + "7\n" * 50_000)
+    assert "Lines 1 to 2 are stored; to continue, push from line 3" in error
+    assert "--transaction-id" not in error
+    assert ctl.json("push", queue, stdin="7\n" * 3) == {"queue": queue, "queued": 3, "duplicate": 0}
 
 
-def test_the_ids_of_a_stream_do_not_reveal_the_prefix_that_keys_their_hash(ctl, queue):
-    prefix = ctl.json("push", queue, stdin="1234\n")["transactionId"]
+@pytest.fixture
+def ctl_whose_second_push_fails(node):
+    pushes = []
+
+    def forward(request, body):
+        pushes.extend([body] if request.command == "POST" else [])
+        if request.command == "POST" and len(pushes) == 2:
+            return 400, {}, b'{"error":"refused"}'
+        response = requests.request(request.command, node.url(request.path), data=body, timeout=60)
+        return response.status_code, {}, response.content
+
+    with scripted_server(forward) as url:
+        yield Ctl(url)
+
+
+def test_a_file_that_fails_half_way_continues_with_the_advised_id(ctl_whose_second_push_fails, node, queue, work):
+    (work / "input").write_text("7\n" * 5)
+    words = ("push", queue, "-f", work / "input", "--batch", 2)
+    advised = advised_id(ctl_whose_second_push_fails.error(*words))
+    assert ctl_whose_second_push_fails.json(*words, "--transaction-id", advised)["duplicate"] == 2
+    assert stored_payloads(node, queue, "Default") == [7] * 5
+
+
+def test_a_pipe_that_fails_half_way_names_only_acknowledged_lines(ctl_whose_second_push_fails, queue):
+    error = ctl_whose_second_push_fails.error("push", queue, "--batch", 2, stdin="7\n" * 5)
+    assert "Lines 1 to 2 are stored. From line 3 on, some lines may be stored" in error
+
+
+def test_a_file_that_is_stdin_is_pushed_from_its_position(ctl, node, queue, work):
+    (work / "input").write_text("header\n1\n2\n")
+    with open(work / "input", "rb", buffering=0) as file:
+        file.seek(len("header\n"))
+        subprocess.run([QUEENCTL, "push", queue], env=ctl.env, stdin=file, check=True, timeout=60)
+    assert stored_payloads(node, queue, "Default") == [1, 2]
+
+
+def test_a_pipe_that_cannot_be_copied_is_not_pushed(node, queue):
+    error = Ctl(node.url(""), TMPDIR="/nonexistent").error("push", queue, "--transaction-id", "a", stdin="1")
+    assert "set TMPDIR" in error
+    assert "Nothing was pushed" in error
+
+
+def test_the_ids_of_a_file_do_not_reveal_the_prefix_that_keys_their_hash(ctl, queue, work):
+    (work / "input").write_text("1234\n")
+    prefix = ctl.json("push", queue, "-f", work / "input")["transactionId"]
     assert prefix not in ctl("tail", queue).stdout
 
 
@@ -116,6 +166,21 @@ def test_an_input_of_another_format_is_refused_with_the_cause(ctl, queue, conten
 def test_a_misspelled_field_of_a_wrapped_line_is_refused(ctl, queue, wrong, right):
     error = ctl.error("push", queue, "--wrapped", stdin=ndjson([{"data": 1, wrong: "a"}]))
     assert f"line 1: unknown field {wrong}; write {right}" in error
+
+
+def test_a_repeated_field_of_a_line_is_refused(ctl, queue):
+    line = '{"data":1,"transactionId":"a","partitionId":"1","partition":"a","partition":"b"}'
+    assert "partition occurs twice" in ctl.error("push", queue, "--wrapped", stdin=line)
+    assert "partition occurs twice" in ctl.error("ack", "--batch", "-", stdin=line)
+
+
+@pytest.mark.parametrize("outcome", [{"status": "failed"}, {"error": "timeout"}])
+def test_an_acknowledgment_with_its_own_outcome_is_not_completed(ctl, node, queue, outcome):
+    ctl("push", queue, "--data", 1)
+    message = ctl.json("pop", queue)
+    assert "--failed" in ctl.error("ack", "--batch", "-", stdin=ndjson([message | outcome]))
+    ctl("ack", "--batch", "-", "--dlq", stdin=ndjson([message]))
+    assert len(node.get("/api/v1/dlq", queue=queue).json()["messages"]) == 1
 
 
 def test_a_misspelled_group_in_a_batch_of_acknowledgments_is_refused(ctl):

@@ -32,6 +32,11 @@ def test_a_token_from_the_file_of_the_secret_has_its_role_grants_and_lifetime(ma
     assert [call(node, token, "POST", "/api/v1/push", json=push).status_code for push in pushes] == [201, 403]
 
 
+def test_the_secret_can_come_from_stdin():
+    done = Ctl()("access", "mint-token", "billing", "--role", "admin", "--secret-file", "-", stdin=SECRET + "\n")
+    assert jwt.decode(done.stdout.strip(), SECRET, ["HS256"])["sub"] == "billing"
+
+
 def test_a_token_follows_the_settings_of_the_node(make_broker):
     settings = HMAC_SETTINGS | {
         "JWT_ALGORITHM": "HS512",
@@ -51,7 +56,7 @@ def test_a_token_follows_the_settings_of_the_node(make_broker):
     "settings, options, reason",
     [
         ({}, ("--role", "admin"), "pass --secret-file"),
-        ({}, ("--role", "admin", "--secret-file", "/nonexistent"), "cannot be read"),
+        ({}, ("--role", "admin", "--secret-file", "/nonexistent"), "cannot read /nonexistent"),
         (HMAC_SETTINGS, ("--role", "root"), "use admin, read-write"),
         (HMAC_SETTINGS, ("--role", "admin", "--ttl", "30"), "--ttl"),
         (HMAC_SETTINGS, ("--role", "admin", "--grants", '[{"queue":"a"}]'), "grants[0].ops"),

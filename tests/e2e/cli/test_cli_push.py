@@ -176,19 +176,20 @@ def test_a_push_to_a_queue_without_deduplication_is_not_repeated(ctl, node, queu
 def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue, options, reject):
     """The first response is held back until queenctl has read far enough to have several batches waiting."""
     lines, written, sizes = 6000, threading.Event(), []
+    payloads = [f"payload-{n}" for n in range(lines)]
 
     def forward(request, body):
         written.wait(60)
-        sizes.append(body.count(b"prefix-"))
+        sizes.append(body.count(b"payload-"))
         if reject and sizes[-1] > 1000:
             return 413, {}, b'{"error":"too many messages"}'
         return 201, {}, requests.post(node.url(request.path), data=body, timeout=60).content
 
     with (
         scripted_server(forward) as url,
-        Ctl(url).running("push", queue, "--transaction-id", "prefix", *options) as push,
+        Ctl(url).running("push", queue, *options) as push,
     ):
-        push.stdin.write(ndjson(range(lines)))
+        push.stdin.write(ndjson(payloads))
         push.stdin.write((" " * 1023 + "\n") * 1024)  # more than the pipe and one read hold
         push.stdin.close()
         written.set()
@@ -196,7 +197,7 @@ def test_waiting_batches_are_combined_unless_the_server_rejects_that(node, queue
         assert json.load(push.stdout)["queued"] == lines
     combined = [size for size in sizes if size > 1000]
     assert len(combined) == 1 if reject else combined
-    assert stored_payloads(node, queue, "Default") == list(range(lines))
+    assert stored_payloads(node, queue, "Default") == payloads
 
 
 def test_a_slow_producer_is_not_held_back_and_ctrl_c_reports_the_count(ctl, node, queue):

@@ -50,9 +50,13 @@ Outcome run_pop(Invocation& in) {
 Status check_ack_line(std::string_view line, JsonView message) {
   if (message.is_null() && !is_json(line))
     return Error{Errc::invalid, "not one JSON value: " + fault_of_json(line).what};
-  constexpr std::array<std::string_view, 5> kNames{"transactionId", "partitionId", "leaseId", "consumerGroup",
-                                                   "partition"};
+  constexpr auto kNames = std::to_array<std::string_view>(
+      {"transactionId", "partitionId", "leaseId", "consumerGroup", "partition", "status", "error"});
   if (Status spelled = check_spellings(message, kNames); !spelled) return spelled;
+  if (!message["status"].is_null() || !message["error"].is_null())
+    return Error{
+        Errc::invalid,
+        "a line cannot have status or error; pass --failed or --dlq, and --error, which apply to every line"};
   if (message["transactionId"].is_null() || message["partitionId"].is_null())
     return Error{Errc::invalid, "not an object with transactionId and partitionId"};
   return {};

@@ -2,6 +2,7 @@
 #include "auth/settings.h"
 #include "auth/token_signer.h"
 #include "cli/commands/groups.h"
+#include "cli/framework/input.h"
 #include "cli/framework/invocation.h"
 #include "json/writer.h"
 
@@ -12,8 +13,10 @@ namespace {
 Expected<auth::TokenSettings> token_settings_of(const Invocation& in) {
   config::Sources sources{.flags = {{"JWT_ENABLED", "true"}}, .environment = config::process_environment()};
   if (const auto path = in.text("secret-file")) {
-    sources.environment.erase("JWT_SECRET");
-    sources.environment["JWT_SECRET_FILE"] = *path;
+    auto secret = read_secret(*path);
+    if (!secret) return secret.error();
+    sources.environment.erase("JWT_SECRET_FILE");
+    sources.environment["JWT_SECRET"] = *std::move(secret);
   }
   if (!sources.environment.contains("JWT_SECRET") && !sources.environment.contains("JWT_SECRET_FILE"))
     return Outcome{Exit::user,
@@ -56,7 +59,7 @@ Command mint_token_command() {
                   {"--ttl", Type::duration, "How long it is valid", {}, "1h"},
                   {"--grants", Type::json, "Grants that narrow the role"},
                   {"--secret-file", Type::file,
-                   "The file with the secret (else JWT_SECRET or JWT_SECRET_FILE)"}},
+                   "The file with the secret, or - for stdin (else JWT_SECRET or JWT_SECRET_FILE)"}},
       .examples = {"queenctl access mint-token billing --role read-write --ttl 30d --secret-file jwt-secret"},
       .run = mint_token,
       .details =

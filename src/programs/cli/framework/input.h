@@ -22,23 +22,21 @@ class LineReader {
   using Tick = std::function<Outcome()>;
 
   // `-` is stdin. If the file cannot be opened, the first read reports it.
-  explicit LineReader(const std::string& path, Tick tick = {});
+  explicit LineReader(const std::string& path);
 
   // Returns the next line that is not blank, without its newline, or nullopt at the end. The view is valid
   // until the next call. Errors: Exit::user (unreadable, not text, or a line is too long), Exit::interrupted,
   // that of the tick.
-  Expected<std::optional<std::string_view>> next();
+  Expected<std::optional<std::string_view>> next(const Tick& tick = {});
   // Returns all remaining input, which may have 64 MiB. Errors: as for next().
   Expected<std::string> rest();
   // Like rest(), for an input of any bytes, which it does not decode. It must be the only read.
   Expected<std::string> all_bytes();
 
-  // Returns the number of lines of the input, if that is below `lines`, without consuming any. It looks ahead
-  // by at most 64 MiB. Errors: as for next().
-  Expected<std::optional<std::uint64_t>> lines_if_fewer_than(std::uint64_t lines);
-  // Skips the rest of a regular file. Of a pipe it skips only what it has already read, because more would be
-  // lost. Returns the number of the last line that is not blank.
-  std::uint64_t skip_rest();
+  // Allows rewind(). It must precede all reads. A pipe is then copied to a temporary file that has no name.
+  Outcome keep_for_rewind();
+  // After the end of the input, starts again at its first line. Bytes that a file has gained are left out.
+  Outcome rewind();
 
   // Of the last line returned, from 1.
   std::uint64_t line_number() const { return line_number_; }
@@ -47,21 +45,22 @@ class LineReader {
   std::optional<std::uint64_t> total_bytes() const;
 
  private:
-  Expected<std::optional<std::string_view>> take_line();
-  Outcome fill();
+  Expected<std::optional<std::string_view>> take_line(const Tick& tick);
+  Outcome fill(const Tick& tick = {});
+  Outcome append_to_copy(std::string_view bytes);
   Outcome text_failure(const Error& error) const;
   Outcome system_failure(int number) const;
 
   const std::string name_;
-  Tick tick_;
-  const boost::scope::unique_fd fd_;
+  boost::scope::unique_fd fd_;
   const int open_errno_;
-  config::TextDecoder decoder_;
+  boost::scope::unique_fd copy_;  // of a pipe, until rewind()
+  std::optional<config::TextDecoder> decoder_{std::in_place};
   bool decodes_ = true;
   std::string bytes_, buffer_;  // of the last read, and the decoded text
   std::size_t begin_ = 0;       // of the unread part of the buffer
   bool at_end_ = false;
-  std::uint64_t line_number_ = 0, last_filled_line_ = 0, bytes_read_ = 0;
+  std::uint64_t line_number_ = 0, bytes_read_ = 0, bytes_max_ = UINT64_MAX;
 };
 
 // Returns the config::secret_in() a file, or stdin for `-`.

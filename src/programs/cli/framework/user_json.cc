@@ -49,24 +49,26 @@ JsonFault fault_of_json(std::string_view text) {
 }
 
 Status check_field_names(JsonView object, const std::vector<std::string_view>& known) {
-  for (const auto& [name, value] : object.fields()) {
-    if (std::ranges::find(known, name) != known.end()) continue;
-    if (Status spelled = check_spelling(name, known); !spelled) return spelled;
-    return Error{Errc::invalid, fmt::format("unknown field {}; expected {}", name, fmt::join(known, ", "))};
-  }
-  return {};
-}
-
-Status check_spelling(std::string_view name, std::span<const std::string_view> known) {
-  if (std::ranges::find(known, name) != known.end()) return {};
-  if (const auto intended = intended_name(name, known))
-    return Error{Errc::invalid, fmt::format("unknown field {}; write {}", name, *intended)};
+  if (Status spelled = check_spellings(object, known); !spelled) return spelled;
+  for (const auto& [name, value] : object.fields())
+    if (std::ranges::find(known, name) == known.end())
+      return Error{Errc::invalid, fmt::format("unknown field {}; expected {}", name, fmt::join(known, ", "))};
   return {};
 }
 
 Status check_spellings(JsonView object, std::span<const std::string_view> known) {
-  for (const auto& [name, value] : object.fields())
-    if (Status spelled = check_spelling(name, known); !spelled) return spelled;
+  std::vector<bool> seen(known.size());
+  for (const auto& [name, value] : object.fields()) {
+    const auto index = static_cast<std::size_t>(std::ranges::find(known, name) - known.begin());
+    if (index == known.size()) {
+      if (const auto intended = intended_name(name, known))
+        return Error{Errc::invalid, fmt::format("unknown field {}; write {}", name, *intended)};
+    } else if (seen[index]) {
+      return Error{Errc::invalid, fmt::format("the field {} occurs twice; keep one", name)};
+    } else {
+      seen[index] = true;
+    }
+  }
   return {};
 }
 

@@ -18,11 +18,11 @@ struct JsonFault {
 // Says why `text`, which a JsonView did not accept, is not one JSON value.
 JsonFault fault_of_json(std::string_view text);
 
-// Fails if `object` has a field that is not `known`. Errors: invalid, with the name that was meant.
+// Fails if `object` has a field that is not `known`, or one twice. Errors: invalid, with the name that was
+// meant.
 Status check_field_names(JsonView object, const std::vector<std::string_view>& known);
 
-// Fails only if an unknown field is a misspelling of a known one.
-Status check_spelling(std::string_view name, std::span<const std::string_view> known);
+// Fails only if an unknown field is a misspelling of a known one, or a known one occurs twice.
 Status check_spellings(JsonView object, std::span<const std::string_view> known);
 
 }  // namespace queen::cli

@@ -35,6 +35,7 @@ class PushBatch {
   void add(const PushMessage& message);
   std::size_t count() const { return count_; }
   std::size_t bytes() const { return items_.size(); }
+  std::uint64_t first_line() const { return first_line_; }
 
   // Sends the batches as one request, which is repeated if its outcome is unknown and the queue still
   // remembers its ids. Requires at least one batch, no empty one, and a single encoding. Errors: those of the

@@ -1,12 +1,12 @@
-// The transaction ids of a stream of lines, and how a push that stopped is continued.
+// The transaction ids of a stream of lines.
 //
 // A line's id ends in its number, so that a second run stores only what the first did not. That is safe only
-// if the second run has the same input. With the rest of the input, its lines 1, 2, ... would be taken for
-// duplicates, and lost. Two rules prevent that:
+// if both runs have the same input: lines 1, 2, ... of any other, such as the rest of the first, would be
+// taken for duplicates, and lost. No part of an input tells the two cases apart, because lines may be equal.
 //
-// - The ids also depend on the first line, so an input that begins differently has other ids.
-// - The rest may begin with an equal line. So the --transaction-id that a failed run advises also says how
-//   many lines that run has seen, and a shorter input is refused.
+// So the ids depend on a digest of the whole input, which is read before anything is sent. The exception is a
+// pipe without --transaction-id, which may never end. Its prefix is random and is never shown, so no other
+// run has its ids.
 #pragma once
 
 #include <cstdint>
@@ -15,19 +15,13 @@
 
 namespace queen::cli {
 
-// A value of --transaction-id: `PREFIX` or `PREFIX:5-lines`.
-struct StreamId {
-  std::string prefix;
-  std::uint64_t lines_min = 0;
-
-  static StreamId parse(std::string_view text);
-  std::string str() const;
-};
-
 // Returns a prefix for a run without --transaction-id.
 std::string random_prefix();
 
-// Returns what precedes `-<line>` in the ids of an input that begins with `first_line`.
-std::string stem_of_ids(std::string_view prefix, std::string_view first_line);
+// Returns the digest of the lines so far, given that of the earlier ones, which starts at 0.
+std::uint64_t digest_with_line(std::uint64_t digest, std::string_view text, std::uint64_t line);
+
+// Returns what precedes `-<line>` in the ids of an input. Its length does not depend on `digest`.
+std::string stem_of_ids(std::string_view prefix, std::uint64_t digest);
 
 }  // namespace queen::cli

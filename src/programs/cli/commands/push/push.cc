@@ -15,22 +15,18 @@ namespace queen::cli {
 namespace {
 
 constexpr std::int64_t kLingerUs = 200 * kMsUs;  // how long a message from a slow producer waits for others
+constexpr std::int64_t kSilentWaitUs = 5 * kSecondUs;  // for the end of a pipe
 
 bool is_stream(const Invocation& in) {
   return !in.has("data") && !in.flag("binary");
 }
 
-StreamId stream_id_of(const Invocation& in) {
-  const std::string text = in.text("transaction-id").value_or(random_prefix());
-  return is_stream(in) ? StreamId::parse(text) : StreamId{text};
-}
-
-RecordOptions record_options(const Invocation& in, const StreamId& id) {
+RecordOptions record_options(const Invocation& in) {
   return {.queue = in.text("QUEUE").value_or(""),
           .partition = in.text("partition").value_or(""),
           .trace_id = in.text("trace-id").value_or(""),
           .partition_key = in.text("partition-key").value_or(""),
-          .transaction_id = id.prefix,
+          .transaction_id = in.text("transaction-id").value_or(random_prefix()),
           .numbered = is_stream(in),
           .wrapped = in.flag("wrapped")};
 }
@@ -64,71 +60,124 @@ Expected<std::string> content_options(const Invocation& in) {
   return *std::move(fields);
 }
 
-// Reads the input into a Pusher, or with --dry-run only checks it.
+std::string doubt_about_pipe(std::uint64_t line) {
+  return fmt::format(
+      "{}From line {} on, some lines may be stored, and would be stored twice if you push them again. To "
+      "make a "
+      "push repeatable, give it --file or --transaction-id from the start",
+      line > 1 ? fmt::format("Lines 1 to {} are stored. ", line - 1) : "", line);
+}
+
+// Reads the input into a Pusher, or with --dry-run only checks it. ids.h says why most inputs are read twice.
 class PushRun {
  public:
-  PushRun(Invocation& in, PushSettings settings, RecordOptions options, StreamId id)
-      : in_(in), pusher_(std::move(settings)), parser_(std::move(options)), id_(std::move(id)) {}
+  PushRun(Invocation& in, const PushSettings& settings, RecordOptions options)
+      : in_(in), settings_(settings), pusher_(settings), options_(std::move(options)) {}
 
-  // The messages before a bad line are pushed, so that the user knows where to continue.
   Outcome run() {
     const std::optional<std::string> data = in_.flag("binary") ? "null" : in_.text("data");
-    return data ? finish(add(*data, 1)) : push_lines();
+    if (!data) return push_lines();
+
+    RecordParser parser(options_);
+    const auto message = parser.parse(*data, 1);
+    if (!message) return message.error();
+    checked_ = 1;
+    return dry_run_ ? Outcome() : finish(add(*message));
   }
 
   PushCounts counts() const { return pusher_.counts(); }
-  std::uint64_t valid() const { return valid_; }
-  // After a failure, the id with which to continue.
-  const StreamId& id() const { return id_; }
+  std::uint64_t checked() const { return checked_; }
+  bool has_sent() const { return added_ > 0; }
+  // Whether the same input with this run's prefix as --transaction-id would get the same ids.
+  bool is_repeatable() const { return is_repeatable_; }
+
+  std::string how_to_continue() const {
+    const auto doubtful_line = pusher_.first_unacknowledged_line();
+    if (!is_repeatable_ && !doubtful_line)
+      return fmt::format("Lines 1 to {} are stored; to continue, push from line {}", last_added_line_,
+                         last_added_line_ + 1);
+
+    if (const auto window = dedup_window_of(settings_.endpoint, settings_.queue, Retry::never);
+        window && *window == 0)
+      return "The queue does not deduplicate, so check what it has stored before you push more";
+    if (!is_repeatable_) return doubt_about_pipe(*doubtful_line);
+    return "Any other input is stored in full. To continue without duplicates, repeat the command on the "
+           "same "
+           "input, within the queue's dedupWindowSeconds, with --transaction-id " +
+           quote_shell(options_.transaction_id);
+  }
 
  private:
-  Outcome add(std::string_view text, std::uint64_t line) {
-    const auto message = parser_.parse(text, line);
-    if (!message) return message.error();
-    ++valid_;
-    return dry_run_ ? Outcome() : pusher_.add(*message);
-  }
-
-  Outcome finish(const Outcome& read) {
-    const Outcome sent = pusher_.finish();
-    return sent.ok() ? read : sent;
-  }
-
   Outcome push_lines() {
-    Progress progress(in_.out(), "push", Unit::bytes);
-    LineReader lines(in_.text("file").value_or("-"), [&] {
-      progress.update(lines.bytes_read(), lines.total_bytes());
-      return flush_if_due();
-    });
-    const auto too_few = lines.lines_if_fewer_than(id_.lines_min);
-    if (!too_few) return too_few.error();
-    if (*too_few)
-      return {Exit::user, too_short(**too_few) +
-                              ". Give the whole input, with a bad line corrected or left empty, or push the "
-                              "lines that are not stored without --transaction-id"};
+    LineReader lines(in_.text("file").value_or("-"));
+    is_repeatable_ = lines.total_bytes().has_value() || in_.has("transaction-id");
+    if (dry_run_) return check_lines(lines);
+    if (!is_repeatable_) return finish(add_lines(lines));
+
+    if (Outcome kept = lines.keep_for_rewind(); !kept.ok()) return kept;
+    if (Outcome checked = check_lines(lines); !checked.ok()) return checked;
+    if (Outcome rewound = lines.rewind(); !rewound.ok()) return rewound;
 
     Outcome outcome = finish(add_lines(lines));
-    if (!outcome.ok() && valid_ > 0 && !dry_run_) id_.lines_min = std::max(id_.lines_min, lines.skip_rest());
-
-    // The input was too large to count in advance.
-    if (outcome.ok() && lines.line_number() < id_.lines_min && counts().duplicate > 0)
-      return {Exit::user, fmt::format("{}, so the {} that counted as duplicates may not be stored",
-                                      too_short(lines.line_number()), counts().duplicate)};
+    if (outcome.ok() && added_ != checked_) return {Exit::user, "the file changed while it was pushed"};
     return outcome;
   }
 
-  std::string too_short(std::uint64_t lines) const {
-    return fmt::format("--transaction-id {} continues an input of at least {} lines, but this one has {}",
-                       quote_shell(id_.str()), id_.lines_min, lines);
+  Outcome check_lines(LineReader& lines) {
+    bool owes_note = !dry_run_ && !lines.total_bytes();
+    const std::int64_t note_at_us = clock_.mono_us() + kSilentWaitUs;
+    const auto explain_wait = [&] {
+      if (clock_.mono_us() >= note_at_us && std::exchange(owes_note, false))
+        in_.out().note("With --transaction-id, nothing is pushed until the input ends.");
+      return Outcome();
+    };
+
+    return each_message(lines, "check", explain_wait,
+                        [this](std::string_view text, const PushMessage& message) {
+                          digest_ = digest_with_line(digest_, text, message.line);
+                          ++checked_;
+                          return Outcome();
+                        });
   }
 
   Outcome add_lines(LineReader& lines) {
+    return each_message(
+        lines, "push", [this] { return flush_if_due(); },
+        [this](std::string_view, const PushMessage& message) { return add(message); });
+  }
+
+  // Calls `visit(text, message)` for each line, until one is bad or a callback fails.
+  Outcome each_message(LineReader& lines, std::string_view label, const LineReader::Tick& tick,
+                       const auto& visit) {
+    RecordOptions options = options_;
+    options.transaction_id = stem_of_ids(options_.transaction_id, digest_);
+    RecordParser parser(std::move(options));
+    Progress progress(in_.out(), label, Unit::bytes);
+    const LineReader::Tick on_tick = [&] {
+      progress.update(lines.bytes_read(), lines.total_bytes());
+      return tick();
+    };
+
     while (true) {
-      const auto line = lines.next();
+      const auto line = lines.next(on_tick);
       if (!line) return line.error();
       if (!*line) return {};
-      if (Outcome added = add(**line, lines.line_number()); !added.ok()) return added;
+      const auto message = parser.parse(**line, lines.line_number());
+      if (!message) return message.error();
+      if (Outcome visited = visit(**line, *message); !visited.ok()) return visited;
     }
+  }
+
+  Outcome add(const PushMessage& message) {
+    ++added_;
+    last_added_line_ = message.line;
+    return pusher_.add(message);
+  }
+
+  // The messages before a bad line of a pipe are pushed, so that the user knows where to continue.
+  Outcome finish(const Outcome& read) {
+    const Outcome sent = pusher_.finish();
+    return sent.ok() ? read : sent;
   }
 
   Outcome flush_if_due() {
@@ -139,23 +188,15 @@ class PushRun {
   }
 
   Invocation& in_;
+  const PushSettings settings_;
   Pusher pusher_;
-  RecordParser parser_;
-  StreamId id_;
+  const RecordOptions options_;
   const bool dry_run_ = in_.flag("dry-run");
-  std::uint64_t valid_ = 0;
+  bool is_repeatable_ = true;
+  std::uint64_t digest_ = 0, checked_ = 0, added_ = 0, last_added_line_ = 0;
   SystemClock clock_;
   std::int64_t flush_at_us_ = clock_.mono_us() + kLingerUs;
 };
-
-std::string how_to_continue(const PushSettings& settings, const StreamId& id) {
-  if (const auto window = dedup_window_of(settings.endpoint, settings.queue, Retry::never);
-      window && *window == 0)
-    return "The queue does not deduplicate, so check what it has stored before you push more";
-  return "To continue without duplicates, repeat the command on the whole input, within the queue's "
-         "dedupWindowSeconds, with --transaction-id " +
-         quote_shell(id.str());
-}
 
 Outcome run_push(Invocation& in) {
   if (in.has("data") && in.has("file")) return {Exit::user, "give --data or --file, not both"};
@@ -167,32 +208,31 @@ Outcome run_push(Invocation& in) {
   if (!settings) return settings.error();
   auto content = content_options(in);
   if (!content) return content.error();
-  const StreamId id = stream_id_of(in);
-  RecordOptions options = record_options(in, id);
+  RecordOptions options = record_options(in);
   options.content_fields = *std::move(content);
   if (options.wrapped || !options.trace_id.empty() || !options.content_fields.empty())
     settings->encoding = PushEncoding::json;
   catch_interrupts();
-  PushRun push(in, *settings, options, id);
+  PushRun push(in, *settings, options);
   Outcome outcome = push.run();
   if (in.flag("dry-run")) {
     if (outcome.ok())
-      in.out().result(JsonObject().add("valid", push.valid()).str(),
-                      fmt::format("{} messages are valid; nothing was pushed", push.valid()));
+      in.out().result(JsonObject().add("valid", push.checked()).str(),
+                      fmt::format("{} messages are valid; nothing was pushed", push.checked()));
     return outcome;
   }
   const auto [queued, duplicate] = push.counts();
   if (!outcome.ok()) {
     const std::string cause = outcome.message.empty() ? "interrupted" : outcome.message;
-    if (push.valid() == 0) return {outcome.exit, cause + ". Nothing was pushed"};
+    if (!push.has_sent()) return {outcome.exit, cause + ". Nothing was pushed"};
     return {outcome.exit, fmt::format("{}. {} messages were acknowledged. {}", cause, queued + duplicate,
-                                      how_to_continue(*settings, push.id()))};
+                                      push.how_to_continue())};
   }
 
   JsonObject json;
   json.text("queue", queue).add("queued", queued).add("duplicate", duplicate);
-  in.out().result(json.text("transactionId", options.transaction_id).str(),
-                  fmt::format("Pushed to {}: {} queued, {} duplicate", queue, queued, duplicate));
+  if (push.is_repeatable()) json.text("transactionId", options.transaction_id);
+  in.out().result(json.str(), fmt::format("Pushed to {}: {} queued, {} duplicate", queue, queued, duplicate));
   return queued + duplicate == 0 ? Exit::nothing : Exit::ok;
 }
 
@@ -227,12 +267,15 @@ Command push_command() {
                    "queenctl tail orders --from beginning | queenctl push orders-copy --wrapped"},
       .run = run_push,
       .details =
-          "Each partition keeps the order of the input. A message's transaction id comes from a prefix, the "
-          "first line\n"
-          "and its own line number, so an input that is pushed again with that prefix within the queue's\n"
-          "dedupWindowSeconds stores nothing twice. A bad line ends the command after the lines before it "
-          "have been\n"
-          "pushed, and the error says how to continue."};
+          "Each partition keeps the order of the input. A file is checked whole first, so a bad line stores "
+          "nothing.\n"
+          "A message's transaction id comes from a prefix, the whole input and its line number, so the same "
+          "input\n"
+          "with the same prefix stores nothing twice within the queue's dedupWindowSeconds. With "
+          "--transaction-id, a\n"
+          "pipe is first copied to a temporary file. Without it, a pipe is pushed as it arrives, and an "
+          "error says\n"
+          "which lines are stored."};
 }
 
 }  // namespace queen::cli

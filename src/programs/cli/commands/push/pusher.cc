@@ -70,10 +70,16 @@ PushCounts Pusher::counts() const {
   return counts_;
 }
 
+std::optional<std::uint64_t> Pusher::first_unacknowledged_line() const {
+  const MutexLock lock(mutex_);
+  return unacknowledged_.empty() ? std::nullopt : std::optional(*unacknowledged_.begin());
+}
+
 Outcome Pusher::submit(Connection& connection) {
   if (!connection.thread.joinable()) connection.thread = std::thread([&] { send_batches(connection); });
   PushBatch batch = std::exchange(connection.filling, PushBatch(settings_.queue, settings_.encoding));
   MutexLock lock(mutex_);
+  unacknowledged_.insert(batch.first_line());
   while (!may_wait(connection, batch) && failure_.ok()) changed_.wait(mutex_);
   if (failure_.ok()) connection.waiting.push_back(std::move(batch));
   changed_.notify_all();
@@ -108,6 +114,7 @@ void Pusher::send_batches(Connection& connection) {
     if (sent) {
       counts_.queued += sent->queued;
       counts_.duplicate += sent->duplicate;
+      for (const PushBatch& batch : batches) unacknowledged_.extract(batch.first_line());
     } else if (sent.error().exit == Exit::user && batches.size() > 1) {
       combined_max_ = 1;
       waiting.insert(waiting.begin(), batches.begin(), batches.end());

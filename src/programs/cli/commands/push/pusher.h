@@ -7,6 +7,8 @@
 #pragma once
 
 #include <deque>
+#include <optional>
+#include <set>
 #include <thread>
 #include <vector>
 
@@ -47,6 +49,8 @@ class Pusher {
   Outcome finish();
   // What the server has acknowledged so far.
   PushCounts counts() const;
+  // After finish(), returns the first line that was added and may not be stored, if there is one.
+  std::optional<std::uint64_t> first_unacknowledged_line() const;
 
  private:
   struct Connection {
@@ -64,6 +68,7 @@ class Pusher {
   mutable Mutex mutex_;
   ConditionVariable changed_;
   PushCounts counts_ GUARDED_BY(mutex_);
+  std::multiset<std::uint64_t> unacknowledged_ GUARDED_BY(mutex_);  // the first line of each such batch
   Outcome failure_ GUARDED_BY(mutex_);
   std::size_t combined_max_ GUARDED_BY(mutex_) = settings_.combined_max;
   bool finishing_ GUARDED_BY(mutex_) = false;

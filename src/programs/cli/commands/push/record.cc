@@ -6,7 +6,6 @@
 
 #include "base/ids.h"
 #include "base/text.h"
-#include "cli/commands/push/ids.h"
 #include "cli/framework/user_json.h"
 #include "request/names.h"
 #include "wire/client_forms.h"
@@ -47,8 +46,7 @@ Result<std::string> checked_content_fields(std::string_view object, std::string_
 }
 
 Result<PushMessage> RecordParser::parse(std::string_view text, std::uint64_t line) {
-  if (options_.numbered && stem_.empty()) stem_ = stem_of_ids(options_.transaction_id, text);
-  transaction_id_ = options_.numbered ? stem_ : options_.transaction_id;
+  transaction_id_ = options_.transaction_id;
   if (options_.numbered) fmt::format_to(std::back_inserter(transaction_id_), FMT_COMPILE("-{}"), line);
   PushMessage message{options_.partition,     transaction_id_, text, options_.trace_id, line,
                       options_.content_fields};
@@ -87,9 +85,10 @@ Status RecordParser::unwrap(std::string_view text, PushMessage& message) {
   const JsonView line(text);
   if (line.is_null() && !is_json(text)) return not_json(text, options_.numbered);
 
+  if (Status spelled = check_spellings(line, kWrappedFields); !spelled) return spelled;
+
   bool has_payload = false;
   for (const auto& [name, value] : line.fields()) {
-    if (Status spelled = check_spelling(name, kWrappedFields); !spelled) return spelled;
     if (name == "data" || name == "payload") {
       if (std::exchange(has_payload, true)) return Error{Errc::invalid, "give data or payload only once"};
       message.payload = value.json();

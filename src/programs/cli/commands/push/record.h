@@ -13,7 +13,7 @@ struct RecordOptions {
   std::string queue = {}, partition = {}, trace_id = {};
   std::string partition_key = {};  // the path of the payload's field that names the partition
   std::string transaction_id = {};
-  bool numbered = true;  // `transaction_id` is a prefix; see ids.h
+  bool numbered = true;  // `transaction_id` is followed by the line's number; see ids.h
   bool wrapped =
       false;  // a line is an object with `data` or `payload`, whose other fields override these options
   std::string content_fields = {};  // as in PushMessage
@@ -36,7 +36,6 @@ class RecordParser {
   Status fill(std::string_view text, PushMessage& message);
 
   const RecordOptions options_;
-  std::string stem_;  // of numbered ids; set by the first line
   std::string partition_, transaction_id_, trace_id_, content_fields_;
 };
 
