@@ -59,7 +59,7 @@ def test_nested_fields_and_unusable_values_are_named_and_payloads_are_not(broker
         ("push", {"items": [{**ITEM, "priority": 1, "delay": 7}] * 2}, "body.items.priority, body.items.delay"),
         (
             "ack/batch",
-            {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "error": "late"},
+            {"acknowledgments": [{**ACK, "consumerGroup": "g"}], "consumerGroup": "g", "error": "late"},
             "body.error, body.acknowledgments.consumerGroup",
         ),
         (
