@@ -79,6 +79,8 @@ tl::expected<std::size_t, CapacityError> Engine::push(const QueueName& name, std
     rejection = CapacityError::tenant_full;
   else if (state.memory_bytes + bytes > state.settings.node_bytes_max)
     rejection = CapacityError::node_full;
+  else
+    rejection = state.check_new_partition(queue, partition, max);
   if (rejection) {
     state.reschedule(queue);
     return tl::unexpected(*rejection);

@@ -427,6 +427,15 @@ def test_the_cursors_that_all_queues_keep_leave_room_for_messages(make):
     assert pop_ephemeral(broker, "y", partition="reply-49", group="client") == []
 
 
+def test_replies_whose_readers_are_refused_leave_room_for_other_queues(make):
+    broker = make(QUEEN_EPHEMERAL_MAX_BYTES="100000")
+    for reply in range(100):
+        broker.post(f"{E}/push", {"queue": "x", "partition": str(reply), "messages": [{"payload": 1}]})
+        broker.get(f"{E}/pop", queue="x", partition=str(reply), group="client", commitOnDelivery="true")
+
+    push_ephemeral(broker, "other", "x" * 10_000)
+
+
 def test_a_restart_keeps_the_declaration_and_nothing_else(make, queue):
     broker = make()
     configure_ephemeral(broker, queue, maxLength=7)

@@ -254,6 +254,21 @@ std::optional<CapacityError> Engine::State::check_kept_share(const Queue& queue,
   return shortage && needs_kept_cursor(queue, request) ? shortage : std::nullopt;
 }
 
+// Replies pile up in a queue whose readers are refused a cursor. They may not take the last quarter of
+// memory.
+std::optional<CapacityError> Engine::State::check_new_partition(const Queue& queue,
+                                                                std::string_view partition,
+                                                                const TenantQuota& max) const {
+  if (!queue.has_refused_reader || queue.rings.contains(partition)) return std::nullopt;
+  const auto is_short = [](std::int64_t kept, std::int64_t used, std::int64_t limit) {
+    return limit > 0 && kept >= limit / 2 && used >= limit / 4 * 3;
+  };
+  if (is_short(kept_bytes, memory_bytes, settings.node_bytes_max)) return CapacityError::node_full;
+  if (is_short(tenants.at(queue.name.tenant).kept_bytes, *queue.tenant_memory_bytes, max.memory_bytes))
+    return CapacityError::tenant_full;
+  return std::nullopt;
+}
+
 void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
   account(queue, -ring.overhead_bytes);
   account_kept(queue, -ring.kept_bytes);
@@ -266,7 +281,10 @@ void Engine::State::erase_empty_ring(Queue& queue, Ring& ring) {
 std::optional<CapacityError> Engine::State::register_group(Queue& queue, const PopRequest& request,
                                                            const TenantQuota& max) {
   if (queue.groups.contains(request.group)) return std::nullopt;
-  if (const auto refusal = check_kept_share(queue, request, max)) return refusal;
+  if (const auto refusal = check_kept_share(queue, request, max)) {
+    queue.has_refused_reader = true;
+    return refusal;
+  }
 
   std::optional<CapacityError> shortage;
   if (tenants.at(queue.name.tenant).is_out_of_memory(max)) shortage = CapacityError::tenant_full;

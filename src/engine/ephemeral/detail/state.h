@@ -144,8 +144,9 @@ using Lines = std::map<LineKey, Waiters, std::less<>>;
 struct Queue {
   QueueName name;
   bool declared = false;
-  Declaration options;  // effective
-  LeaseSet leases;      // outlives the rings
+  bool has_refused_reader = false;  // see check_new_partition()
+  Declaration options;              // effective
+  LeaseSet leases;                  // outlives the rings
   std::map<std::string, std::unique_ptr<Ring>, std::less<>> rings;
   // Non-empty rings, by the push time and order of their oldest message.
   std::set<std::tuple<std::int64_t, std::uint64_t, Ring*>> heads;
@@ -248,6 +249,9 @@ struct Engine::State : std::enable_shared_from_this<Engine::State> {
   // Creates the cursors of the pop's group in the partitions that it reads, if there is memory for them.
   std::optional<CapacityError> register_group(Queue& queue, const PopRequest& request, const TenantQuota& max)
       REQUIRES(mutex);
+  // Returns an error if a push may not create `partition`.
+  std::optional<CapacityError> check_new_partition(const Queue& queue, std::string_view partition,
+                                                   const TenantQuota& max) const REQUIRES(mutex);
   // Gives the group a cursor in every partition, present and future.
   void register_everywhere(Queue& queue, const std::string& group) REQUIRES(mutex);
   detail::Cursor& cursor_of(Queue& queue, Ring& ring, std::string_view group) REQUIRES(mutex);
