@@ -17,7 +17,7 @@ struct ReadError : RequestError {
   std::string_view field{}, reason{};  // the innermost field's name in JSON, and the reason of its rule
 };
 
-// Reads `json` into `out`. Unknown fields are skipped, and of repeated ones the last counts. Errors call the
+// Reads `json` into `out`. Unknown fields are skipped, and a repeated one is an error. Errors call the
 // value `name`. After an error, `out` is partly assigned.
 std::optional<ReadError> read(const JsonValue& json, const Shape& shape, void* out, std::string_view name);
 template <class T>

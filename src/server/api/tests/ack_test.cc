@@ -57,7 +57,7 @@ TEST(AckParse, TakesTheBatchFormWhenTheListIsNotEmpty) {
       parse_ack(R"({"transactionId":"a","acknowledgments":[{"transactionId":"b","partitionId":"1"}]})"));
   const auto parsed = parse_ack(
       R"({"transactionId":"","consumerGroup":"","acknowledgments":[{"transactionId":"a","partitionId":"x","leaseId":null,"status":null,"error":null},
-          {"transactionId":"b","partitionId":"1","status":"Retry"},{"transactionId":"c","partitionId":"1","status":"dlq","consumerGroup":"no"},
+          {"transactionId":"b","partitionId":"1","status":"Retry"},{"transactionId":"c","partitionId":"1","status":"dlq"},
           {"transactionId":"d","partitionId":"1","status":"ok"}]})");
   ASSERT_TRUE(parsed);
   EXPECT_EQ(parsed->group, machine::kQueueMode);
@@ -66,6 +66,13 @@ TEST(AckParse, TakesTheBatchFormWhenTheListIsNotEmpty) {
   EXPECT_EQ(statuses, (std::vector{Status::completed, Status::retry, Status::dlq, Status::completed}));
   EXPECT_EQ(parsed->items[0].lease_id, "");
   EXPECT_FALSE(parsed->items[0].error);
+}
+
+TEST(AckParse, RefusesAnItemOfAnotherGroup) {
+  const std::string item =
+      R"("acknowledgments":[{"transactionId":"a","partitionId":"1","consumerGroup":"g"}])";
+  EXPECT_TRUE(parse_ack(R"({"consumerGroup":"g",)" + item + "}"));
+  EXPECT_FALSE(parse_ack("{" + item + "}"));
 }
 
 TEST(AckParse, TakesTheSingleFormWhenTheListIsEmpty) {

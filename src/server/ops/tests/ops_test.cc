@@ -19,7 +19,7 @@ TEST(HealthResponse, IsHealthyWhenReady) {
   EXPECT_EQ(response.status, 200);
   EXPECT_EQ(
       response.body,
-      R"({"status":"healthy","engine":"raft","version":"0.1.0","raft":{"role":"leader","leader":true,"term":7,"applied":5120,"commit":5121,"lag":0,"storageReady":true,"clusterVersion":19,"kinds":19,"apply":{"failure":null,"skipped":[]}},"clockLeadMs":0,"storage":{"damaged":[]},"warnings":[]})");
+      R"({"status":"healthy","engine":"raft","version":"0.1.0","raft":{"role":"leader","leader":true,"term":7,"applied":5120,"commit":5121,"lag":0,"storageReady":true,"clusterVersion":20,"kinds":20,"apply":{"failure":null,"skipped":[]}},"clockLeadMs":0,"storage":{"damaged":[]},"warnings":[]})");
 }
 
 TEST(HealthResponse, IsSettlingWhenNotReady) {
