@@ -2,8 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <set>
 
+#include "machine/model/system_namespaces.h"
 #include "qlog/format/record.h"
 #include "query/read/cold_log.h"
 #include "store/schema/tables.h"
@@ -134,6 +136,13 @@ void Model::appended(const machine::Append& append) {
   }
 }
 
+void Model::queue_deleted(const std::string& queue) {
+  const bool has_timer =
+      std::ranges::any_of(timers, [&](const auto& row) { return row.first.first == queue; });
+  kept_unlabeled.erase(queue);
+  if (unlabeled.erase(queue) > 0 && has_timer) kept_unlabeled.insert(queue);
+}
+
 void Model::entry(const machine::Entry& entry) {
   for (const auto& effect : entry.effects) {
     if (const auto* append = std::get_if<machine::Append>(&effect)) {
@@ -142,6 +151,11 @@ void Model::entry(const machine::Entry& entry) {
       auto& partition = partitions[created->pid.value];
       partition.queue = created->queue;
       partition.partition = created->partition;
+    } else if (const auto* queue = std::get_if<machine::QueueUpsert>(&effect)) {
+      unlabeled.erase(queue->queue);
+      if (queue->row.namespace_name != queue->queue) unlabeled.insert(queue->queue);
+    } else if (const auto* gone = std::get_if<machine::QueueDelete>(&effect)) {
+      queue_deleted(gone->queue);
     } else if (const auto* timer = std::get_if<machine::TimerUpsert>(&effect)) {
       const auto number = static_cast<std::uint32_t>(std::stoul(timer->row.transaction_id.substr(1)));
       timers[{timer->queue, timer->key}] = {number, timer->row.deliver_at};
@@ -254,8 +268,12 @@ std::string difference(const Model& model, MiniNode& node, Reads reads) {
     if (!row || row->committed < offset || (row->committed > offset && row->committed >= log_start))
       return fmt::format("cursor of pid {}: {} instead of {}", of.first, row ? row->committed : -9, offset);
   }
-  if (node.store().rows(Keyspace::kv) != model.kv.size())
-    return fmt::format("{} KV rows instead of {}", node.store().rows(Keyspace::kv), model.kv.size());
+  const std::size_t kv_rows = model.kv.size() + model.kept_unlabeled.size();
+  if (node.store().rows(Keyspace::kv) != kv_rows)
+    return fmt::format("{} KV rows instead of {}", node.store().rows(Keyspace::kv), kv_rows);
+  for (const auto& queue : model.kept_unlabeled)
+    if (!store::kKv.contains(node.store(), {kDefaultTenant, machine::kUnlabeledNamespace, queue}))
+      return fmt::format("the deleted queue {} has no row of missing labels", queue);
   for (const auto& [key, value] : model.kv) {
     const auto bytes = node.store().get(Keyspace::kv, store::kKv.key(kDefaultTenant, "ns", key));
     const auto row = bytes ? store::decode_row<store::KvRow>(*bytes) : Error{Errc::not_found, "no row"};

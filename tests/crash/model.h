@@ -6,6 +6,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -45,6 +46,9 @@ struct Model {
   std::map<std::string, std::string> kv;
   std::map<std::string, std::int32_t> retention_seconds;             // configured, by queue
   std::map<std::pair<std::string, std::string>, ModelTimer> timers;  // pending, by queue and key
+  std::set<std::string> unlabeled;  // queues that lack the namespace of their name
+  std::set<std::string>
+      kept_unlabeled;  // those that had a timer when they were last deleted: one KV row each
 
   // Updates the model from a command's outcome. `numbers` holds the message numbers of each pushed batch.
   void planned(const machine::Command& command, const machine::Outcome& outcome,
@@ -53,6 +57,7 @@ struct Model {
 
  private:
   void appended(const machine::Append& append);
+  void queue_deleted(const std::string& queue);
   void transaction(const machine::Command& command, const machine::TransactionOutcome& outcome,
                    const std::vector<std::vector<std::uint32_t>>& numbers);
 };
