@@ -57,6 +57,13 @@ MixedModel MixedModel::restored(const MixedModel& began, const MixedModel& ended
   out.field_meanings = field_meanings;
   for (auto& [where, partition] : out.partitions_) partition.before_restore = ended.messages(where);
 
+  // A Kafka record that was on its way may have shown since which of its two partitions it was meant for.
+  for (std::size_t i = 0; i < std::min(out.records_.size(), records_.size()); ++i) {
+    if (out.records_[i].offset) continue;
+    out.records_[i].where = records_[i].where;
+    out.records_[i].other_partition = records_[i].other_partition;
+  }
+
   // Nodes that ran since have used further ids.
   for (std::size_t i = began.records_.size(); i < records_.size(); ++i) {
     Record& record = out.records_.emplace_back(records_[i]);

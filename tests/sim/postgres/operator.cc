@@ -109,6 +109,9 @@ void Operator::notice_error(SimNode& node, const postgres::ConnectorReport& repo
   const std::string text = fmt::format("{}: {}: {}", report.name, name_of(error.code), error.message);
   if (error.message.find("pg_drop_replication_slot") != std::string::npos)
     return drop_foreign_slot(node, text);
+  // A change of key is two messages, which a queue that the plan has limited to one cannot take together.
+  if (error.message.find("pushes 2 messages to queue changes, whose maxSize is 1;") != std::string::npos)
+    return;
   if (is_passing(error.code) || (!report.is_source && plan_.has_poison)) return;
   if (!report.is_source || !is_gap(error.code))
     return harness_.trace.violate("an error has a cause", "{}", text);
