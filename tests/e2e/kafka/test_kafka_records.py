@@ -182,7 +182,7 @@ def test_clients_follow_the_leader(work, stop):
         server = Kafka(bootstrap_of(follower))
         topic, values = server.topic(), [b"%d" % n for n in range(3000)]
         producer = Producer({**server.options, "enable.idempotence": True, "batch.num.messages": 10})
-        assert sorted(producer.list_topics(topic, 60).brokers) == [1, 2, 3]
+        wait_until(lambda: sorted(producer.list_topics(topic, 60).brokers), lambda brokers: brokers == [1, 2, 3])
         with server.consumer() as consumer:
             consumer.assign([TopicPartition(topic, 0, 0)])
             for value in values[:2000]:

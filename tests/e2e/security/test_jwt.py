@@ -211,9 +211,9 @@ def test_a_client_cannot_forge_or_hide_the_fields_of_an_audit_line(node):
     assert fields["actor"] == "anonymous"
     assert fields["status"] == "401"
     assert fields["path"].endswith("p[truncated]")
-    assert call(node, token(**CLAIMS, sub=forged + "\x7f\u2028"), "DELETE", "/api/v1/dlq?" + query).ok
+    assert call(node, token(**CLAIMS, sub=forged + "\x7f\u2028x"), "DELETE", "/api/v1/dlq?" + query).ok
     fields = audit_fields(node, "/api/v1/dlq?consumerGroup")
-    assert fields["actor"] == f"token:{forged}\x7f\u2028"
+    assert fields["actor"] == f"token:{forged}\x7f\u2028x"
     assert fields["path"] == "/api/v1/dlq?" + query
 
 
