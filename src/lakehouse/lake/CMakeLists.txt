@@ -19,8 +19,10 @@ queen_add_module(lake
   typed/extractor.cc
   typed/ignored_paths.cc
   typed/map_rule.cc
+  typed/omitted_keys.cc
   typed/open_decimals.cc
   typed/pointer_set.cc
+  typed/schema_misfits.cc
   typed/successors.cc
   typed/survey.cc
   typed/tree_edits.cc
@@ -49,14 +51,17 @@ if(BUILD_TESTING)
     tests/columns_test.cc
     tests/declarations_test.cc
     tests/extractor_test.cc
+    tests/handovers_test.cc
     tests/inference_test.cc
     tests/jsonl_writer_test.cc
     tests/kind_test.cc
     tests/message_columns_test.cc
+    tests/omitted_keys_test.cc
     tests/open_decimals_test.cc
     tests/parquet_writer_test.cc
     tests/record_reader_test.cc
     tests/row_group_test.cc
+    tests/schema_misfits_test.cc
     tests/statistics_test.cc
     tests/text_siblings_test.cc
     tests/window_cuts_test.cc

@@ -37,6 +37,9 @@ std::optional<std::string> problem_of_source(const Column& column) {
   };
   if (column.renamed_to.size() > kAliasesMax || !std::ranges::all_of(column.renamed_to, is_pointer))
     return "renamedTo is invalid";
+  const auto is_valid = [&](const Handover& one) { return is_pointer(one.renamed_to); };
+  if (column.handovers.size() > kHandoversMax || !std::ranges::all_of(column.handovers, is_valid))
+    return "handovers is invalid";
 
   if (column.inferred && column.pointer == kKeyPointer) return std::nullopt;
   const auto tokens = parse_json_pointer(column.pointer);
@@ -218,8 +221,9 @@ Status check_tree_size(const Columns& tree) {
   if (tree.last_id < kFieldIdMax || tree.last_id > kTreeFieldIdMax)
     return Error{Errc::invalid, fmt::format("lastId must be from {} to {}", kFieldIdMax, kTreeFieldIdMax)};
   // A later revision would keep every object out of date, however often it is rewritten.
-  if (std::max({newest, tree.fill_before, tree.refill_before}) > tree.revision)
-    return Error{Errc::invalid, "since, fillBefore and refillBefore must not be above the revision"};
+  if (std::max({newest, tree.fill_before, tree.refill_before, tree.purge_before}) > tree.revision)
+    return Error{Errc::invalid,
+                 "since, fillBefore, refillBefore and purgeBefore must not be above the revision"};
   if (leaves_without_successors(tree) > kLeavesMax) return above("leaves", kLeavesMax);
   if (successors > kSuccessorsMax) return above("successors", kSuccessorsMax);
   if (elements > kSchemaElementsMax) return above("schema elements", kSchemaElementsMax);

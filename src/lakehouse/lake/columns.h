@@ -58,11 +58,33 @@ enum class TypeSource : std::uint8_t {
   declaration,  // an operator (declarations.h)
 };
 
+// Which keys of an object have had a value and no column. If one gets a column later, older rows lack it.
+enum class OmittedKeys : std::uint8_t {
+  none,
+  of_data,  // only keys that look like data (survey.h)
+  any,
+};
+
+// A writer's schema has renamed a field, and a later one has given its former key to a new field. Both
+// columns keep a copy, so that each reads the right rows even if the other is dropped.
+struct Handover {
+  std::string pointer;     // of that key
+  std::string renamed_to;  // a row that has this pointer too means the new field
+  int first_schema = 0;    // and so does one whose schema has at least this id, unless that is 0
+  bool is_taker = false;   // this is the copy of the new field
+
+  bool is_done(bool has_renamed_key, std::int64_t schema) const {
+    return has_renamed_key || (first_schema > 0 && schema >= first_schema);
+  }
+  bool operator==(const Handover&) const = default;
+};
+
 // What the broker remembers about an *automatic* column: one that it has made for a key of the payloads.
 struct Inferred {
   TypeSource source = TypeSource::values;
   ValueKinds held = {};  // the kinds of the values that have fitted; a successor must accept them all
-  int widest = 0;        // unused; stored trees have it
+  // Only release 0.3 uses it. Without it, such a node could make a map of a wide struct during an upgrade.
+  int widest = 0;
   std::vector<std::string> aliases = {};  // the pointers of the field in other versions of its schema
   std::string tag = {};                   // identifies the field in those versions, as a Protobuf number does
   // Marks a *text sibling*: a string with the values of its field that the field's column cannot hold.
@@ -71,9 +93,7 @@ struct Inferred {
   int narrowest = 0;
   // Of a binary column: only a value that a schema has encoded is base64.
   bool needs_schema = false;
-  // Of a field whose key is also a sibling's alias: rows from the schema with this id on mean this field by
-  // it.
-  int first_schema = 0;
+  OmittedKeys omitted_keys = OmittedKeys::none;  // of a struct
   bool operator==(const Inferred&) const = default;
 };
 
@@ -102,6 +122,7 @@ struct Column {
   int replaces = 0;
   // Of a declared column: the pointers that writers' schemas have given its field since.
   std::vector<std::string> renamed_to = {};
+  std::vector<Handover> handovers = {};
   // Some row has a value that only the last successor of this column holds, or older objects have yet to be
   // filled with it. A table then hides its name.
   bool lacks_values = false;
@@ -133,6 +154,9 @@ struct Columns : std::vector<Column> {
   int fill_before = 0;
   // The misfits in objects of an earlier revision than this may fit by now.
   int refill_before = 0;
+  // Objects of an earlier revision than this may have, in their footers, names that an erasure has dropped.
+  int purge_before = 0;
+  OmittedKeys omitted_keys = OmittedKeys::none;  // of the payload itself
   TreeRules rules = TreeRules::v1;
   // Paths that older payloads may have, and that are free for an automatic column again. Its arrival raises
   // `fill_before`.
@@ -185,6 +209,7 @@ inline constexpr std::size_t kLeavesMax = 1'000;    // without those of successo
 inline constexpr int kNestingDepthMax = 12;         // of structs, lists and maps, counting the row
 inline constexpr std::size_t kSuccessorsMax = 16;
 inline constexpr std::size_t kAliasesMax = 8;
+inline constexpr std::size_t kHandoversMax = 2 * (kAliasesMax + 1);  // each key can be taken and given
 // Iceberg reserves the highest 32-bit ids. The margin also keeps the ids of a refused revision from
 // overflowing.
 inline constexpr int kTreeFieldIdMax = 2'000'000'000;

@@ -21,10 +21,13 @@ constexpr std::string_view kTypeNames[] = {"boolean", "long", "double", "string"
 constexpr std::string_view kUnitNames[] = {"", "d", "s", "ms", "us", "ns"};
 constexpr std::string_view kFlatMembers[] = {"name", "pointer", "type", "unit", "id"};
 constexpr std::string_view kBrokersMembers[] = {
-    "held",  "widest",      "since",     "replaces",    "aliases",     "tag",      "source",
-    "lacks", "textSibling", "narrowest", "needsSchema", "firstSchema", "renamedTo"};
+    "held",  "widest",      "since",     "replaces",    "aliases",   "tag",       "source",
+    "lacks", "textSibling", "narrowest", "needsSchema", "handovers", "renamedTo", "omits"};
 // In the order of TypeSource.
 constexpr std::string_view kSourceNames[] = {"values", "schema", "declaration"};
+
+// In the order of OmittedKeys.
+constexpr std::string_view kOmittedNames[] = {"", "data", "any"};
 
 // Consumes `prefix` and a number, which spaces may precede.
 bool take_parameter(std::string_view& text, std::string_view prefix, int& out) {
@@ -54,6 +57,28 @@ bool read_strings(const JsonFields& fields, std::string_view name, std::vector<s
     auto text = string_of(element);
     if (!text) return false;
     out.push_back(*std::move(text));
+  }
+  return true;
+}
+
+OmittedKeys read_omitted_keys(const JsonFields& fields) {
+  const JsonValue* field = fields.find("omits");
+  if (field == nullptr) return OmittedKeys::none;
+  return string_of(*field) == "data" ? OmittedKeys::of_data : OmittedKeys::any;
+}
+
+// Like read_strings().
+bool read_handovers(const JsonFields& fields, std::vector<Handover>& out) {
+  const JsonValue* field = fields.find_set("handovers");
+  const auto elements = field != nullptr ? elements_of(*field) : std::vector<JsonValue>();
+  if (!elements) return false;
+  for (const JsonValue& element : *elements) {
+    const auto members = JsonFields::of(element);
+    if (!members || !members->find("pointer") || !members->find("renamedTo")) return false;
+    out.push_back({.pointer = string_of(*members->find("pointer")).value_or(""),
+                   .renamed_to = string_of(*members->find("renamedTo")).value_or(""),
+                   .first_schema = integer_field(*members, "firstSchema"),
+                   .is_taker = is_true_field(*members, "takes")});
   }
   return true;
 }
@@ -124,6 +149,7 @@ class ColumnsParser {
     column.replaces = integer_field(*members, "replaces");
     column.lacks_values = is_true_field(*members, "lacks");
     if (!read_strings(*members, "renamedTo", column.renamed_to)) return ": renamedTo is invalid";
+    if (!read_handovers(*members, column.handovers)) return ": handovers is invalid";
     if (members->find("held") != nullptr && !parse_inferred(*members, column.inferred.emplace()))
       return ": held, widest, source or aliases is invalid";
     return parse_fields(*members, depth, column);
@@ -136,7 +162,7 @@ class ColumnsParser {
     out.is_text_sibling = is_true_field(members, "textSibling");
     out.narrowest = integer_field(members, "narrowest");
     out.needs_schema = is_true_field(members, "needsSchema");
-    out.first_schema = integer_field(members, "firstSchema");
+    out.omitted_keys = read_omitted_keys(members);
     if (const JsonValue* tag = members.find("tag")) out.tag = string_of(*tag).value_or("");
 
     if (const JsonValue* source = members.find("source")) {
@@ -182,6 +208,21 @@ void write_strings(JsonWriter& json, std::string_view name, std::span<const std:
   json.close(']');
 }
 
+void write_omitted_keys(JsonWriter& json, OmittedKeys keys) {
+  if (keys != OmittedKeys::none) json.name("omits").text(kOmittedNames[std::to_underlying(keys)]);
+}
+
+void write_handovers(JsonWriter& json, std::span<const Handover> handovers) {
+  if (handovers.empty()) return;
+  json.name("handovers").open('[');
+  for (const Handover& one : handovers) {
+    json.open('{').name("pointer").text(one.pointer).name("renamedTo").text(one.renamed_to);
+    json.name("firstSchema").number(one.first_schema).name("takes").boolean(one.is_taker);
+    json.close('}');
+  }
+  json.close(']');
+}
+
 void write_inferred(JsonWriter& json, const Inferred& inferred) {
   json.name("held").number(int{inferred.held.bits});
   if (inferred.widest != 0) json.name("widest").number(inferred.widest);
@@ -191,7 +232,7 @@ void write_inferred(JsonWriter& json, const Inferred& inferred) {
   if (inferred.is_text_sibling) json.name("textSibling").boolean(true);
   if (inferred.narrowest != 0) json.name("narrowest").number(inferred.narrowest);
   if (inferred.needs_schema) json.name("needsSchema").boolean(true);
-  if (inferred.first_schema != 0) json.name("firstSchema").number(inferred.first_schema);
+  write_omitted_keys(json, inferred.omitted_keys);
 }
 
 void write_columns(JsonWriter& json, std::span<const Column> columns) {
@@ -208,6 +249,7 @@ void write_columns(JsonWriter& json, std::span<const Column> columns) {
     if (column.replaces != 0) json.name("replaces").number(column.replaces);
     if (column.lacks_values) json.name("lacks").boolean(true);
     write_strings(json, "renamedTo", column.renamed_to);
+    write_handovers(json, column.handovers);
     if (column.inferred) write_inferred(json, *column.inferred);
     if (!column.fields.empty()) write_columns(json.name("fields"), column.fields);
     json.close('}');
@@ -254,6 +296,8 @@ std::string encode_columns(const Columns& columns) {
     json.name("lastId").number(columns.last_id).name("automatic").boolean(columns.automatic);
     json.name("fillBefore").number(columns.fill_before);
     if (columns.refill_before != 0) json.name("refillBefore").number(columns.refill_before);
+    if (columns.purge_before != 0) json.name("purgeBefore").number(columns.purge_before);
+    write_omitted_keys(json, columns.omitted_keys);
     if (columns.rules != TreeRules::v1) json.name("rules").number(int{std::to_underlying(columns.rules)});
     write_strings(json, "released", columns.released);
     if (columns.logical_types) json.name("logicalTypes").boolean(true);
@@ -280,6 +324,8 @@ Result<Columns> parse_columns(std::string_view json) {
     columns.automatic = is_true_field(*members, "automatic");
     columns.fill_before = integer_field(*members, "fillBefore");
     columns.refill_before = integer_field(*members, "refillBefore");
+    columns.purge_before = integer_field(*members, "purgeBefore");
+    columns.omitted_keys = read_omitted_keys(*members);
     columns.logical_types = is_true_field(*members, "logicalTypes");
     if (!read_strings(*members, "released", columns.released))
       return Error{Errc::invalid, "released must be an array of strings"};

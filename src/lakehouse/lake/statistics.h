@@ -22,7 +22,7 @@ struct ColumnStatistics {
   std::int64_t stored_bytes = 0;  // compressed, with page headers
   std::int64_t value_count = 0;   // including NULLs
   std::int64_t null_count = 0;
-  // Inclusive, in Iceberg's serialization; never NaN, which no column holds. Unset if unknown or if all
+  // Inclusive, in Iceberg's serialization; never NaN. Unset if unknown, if a value is NaN or if all
   // values are NULL. `offset` and `ts` (int64, little-endian) have bounds whenever the object has records.
   std::optional<Bytes> lower_bound, upper_bound;
 

@@ -19,9 +19,6 @@ bool has_successors(const Columns& tree);
 // Returns whether a column is hidden only because older objects have yet to be filled with it.
 bool has_unfilled_columns(const Columns& tree);
 
-// Returns whether a bound, or the rule for strays, may have kept a field of `tree` out of `former`.
-bool has_late_fields(const Columns& tree, const Columns& former);
-
 // Sets Column::lacks_values in the automatic columns that began after `revision`, if older objects may have
 // values for them. Returns whether there are any.
 bool hide_new_columns(std::vector<Column>& siblings, int revision);
@@ -29,16 +26,17 @@ bool hide_new_columns(std::vector<Column>& siblings, int revision);
 void hide_replaced_columns(std::vector<Column>& siblings, int revision);
 
 // Returns `current` without these leaves and what that leaves empty: itself, or else its next revision.
+// Older objects are then to be purged of their names.
 Columns without_leaves(const Columns& current, const std::set<int>& ids);
 
 using MisfitsOf = FunctionRef<std::uint64_t(int id)>;
 
-// Gives a text sibling to each field with a type from a schema that has misfits, which no survey foresees.
+// Gives a text sibling to each field with a type from a schema that has misfits which no window has foreseen.
 // Returns `current` if there is none, or else its next revision.
 Columns with_text_siblings(const Columns& current, MisfitsOf stored);
 
 // Sets Column::lacks_values wherever a column has more misfits than its last successor, in a new window or in
-// the table. Returns whether that is news.
+// the table, or would take the successor's text for base64. Returns whether that is news.
 bool mark_lacking_columns(std::vector<Column>& siblings, MisfitsOf in_window, MisfitsOf stored);
 
 // Returns the revisions whose objects may lack values that `tree` takes from their payloads, and so must be

@@ -11,15 +11,12 @@
 #include <vector>
 
 #include "base/bytes.h"
+#include "json/reader.h"
 #include "lake/announcement.h"
 #include "lake/columns.h"
 #include "lake/connect_envelope.h"
 #include "lake/open_decimals.h"
 #include "lake/value_kinds.h"
-
-namespace queen {
-class JsonScanner;
-}
 
 namespace queen::lake {
 
@@ -42,6 +39,7 @@ struct Shape {
   bool has_keys_of_data = false;           // most keys of one of the objects do
   std::uint64_t odd_rows = 0, last_odd_row = 0;  // those with an odd object here
   std::size_t position = SIZE_MAX;               // the lowest that its key has in an object
+  const Column* column = nullptr;                // that takes these values, if the survey checks types
 
   std::uint64_t count(ValueKinds kinds = {0xFFFF}) const;
   ValueKinds kinds() const;
@@ -58,6 +56,12 @@ class Survey {
 
   Survey() = default;
   explicit Survey(std::optional<Announcement> announcement, TreeRules rules = TreeRules::v2);
+
+  // Checks the values that are added from now on against the types that `tree` has from schemas. Kinds do not
+  // show whether a number fits `int` or `decimal(10,2)`. `tree` must outlive those calls.
+  void check_types_of(const Columns& tree);
+  // Returns false if all values that were checked fit.
+  bool may_have_misfits() const { return may_have_misfits_ || (!checked_.empty() && !complete_); }
 
   // `json` is untrusted. Only an object counts. Of one in Kafka Connect's envelope, the schema counts
   // instead.
@@ -85,7 +89,9 @@ class Survey {
   bool add_value(JsonScanner& scanner, Shape& shape, int depth);
   void add_members(JsonScanner& scanner, Shape& shape, int depth);
   Shape* member_of(Shape& shape, std::string_view key, std::size_t keys_max);
-  Shape* part_of(std::unique_ptr<Shape>& part);
+  Shape* part_of(std::unique_ptr<Shape>& part, const Column* column);
+  const Column* column_of_member(const Shape& shape, std::string_view key);
+  void check_type(const Column& column, ValueKind kind, const JsonValue& value);
   bool take_path();
 
   std::optional<Announcement> announcement_;
@@ -96,6 +102,9 @@ class Survey {
   std::uint64_t values_ = 0, rows_ = 0, skipped_rows_ = 0;
   std::size_t paths_ = 0;
   bool complete_ = true;
+
+  std::span<const Column> checked_;  // empty unless a column has its type from a schema
+  bool may_have_misfits_ = false;
 
   std::vector<Column> schemas_;
   std::size_t schemas_taken_ = 0, schema_columns_ = 0;

@@ -17,6 +17,9 @@ namespace {
 // Is called on a builder thread, and returns whether to go on.
 using RecordVisitor = std::function<bool(const lake::Record&)>;
 
+// Is told of a file that is missing or damaged. Without one, such a file is an error.
+using DamageHandler = std::function<void(const LiveFile&)>;
+
 // Returns the Parquet files of one page, newest first.
 Task<JobResult<std::vector<LiveFile>>> files_of_page(Draft& draft, std::size_t from_newest) {
   auto page = co_await draft.page(draft.inventory.pages.size() - 1 - from_newest);
@@ -41,11 +44,16 @@ Result<bool> visit_some(FileScan& scan, const RecordVisitor& visit, bool& goes_o
 }
 
 // Returns false if `visit` has.
-Task<JobResult<bool>> visit_records(Draft& draft, const LiveFile& file, const RecordVisitor& visit,
-                                    Pace pace) {
+Task<JobResult<bool>> visit_records(Draft& draft, const LiveFile& file, const RecordVisitor& visit, Pace pace,
+                                    const DamageHandler& skip) {
   SinkContext& sink = draft.context.sink;
   const auto failure = [&file](std::string_view why) {
     return RunStop{QueueState::failed, fmt::format("cannot read {}: {}", file.object.key, why)};
+  };
+  const auto damage = [&](std::string_view why) -> JobResult<bool> {
+    if (!skip) return failure(why);
+    skip(file);
+    return true;
   };
 
   FileScan scan(file.object, download_bytes_max(sink.unit, sink.node));
@@ -57,7 +65,7 @@ Task<JobResult<bool>> visit_records(Draft& draft, const LiveFile& file, const Re
       auto got = co_await sink.store.get_range(file.object.key, *scan.wanted());
       if (draft.stopped()) co_return interruption(draft.lease);
       if (!got.ok()) co_return failure(format_error("get", *got.error));
-      if (!*got.value) co_return failure("the object is missing; restore it, or run `queenctl lake repair`");
+      if (!*got.value) co_return damage("the object is missing; restore it, or run `queenctl lake repair`");
       bytes = std::make_shared<const Bytes>(std::move(**got.value));
     }
 
@@ -71,7 +79,7 @@ Task<JobResult<bool>> visit_records(Draft& draft, const LiveFile& file, const Re
       return more;
     };
     const auto more = co_await on_builder(sink, step);
-    if (!more) co_return failure(more.error().what);
+    if (!more) co_return damage(more.error().what);
 
     has_more = *more;
     draft.context.report_memory(has_more ? scan.memory_bytes() : 0);
@@ -82,14 +90,14 @@ Task<JobResult<bool>> visit_records(Draft& draft, const LiveFile& file, const Re
 }
 
 Task<JobResult<void>> visit_files(Draft& draft, const FileFilter& wanted, const RecordVisitor& visit,
-                                  Pace pace) {
+                                  Pace pace, const DamageHandler& skip = nullptr) {
   for (std::size_t index = 0; index < draft.inventory.pages.size(); ++index) {
     const auto files = co_await files_of_page(draft, index);
     if (!files) co_return files.error();
 
     for (const LiveFile& file : *files) {
       if (!wanted(file)) continue;
-      const auto goes_on = co_await visit_records(draft, file, visit, pace);
+      const auto goes_on = co_await visit_records(draft, file, visit, pace, skip);
       draft.context.report_memory(0);
       if (!goes_on) co_return goes_on.error();
       if (!*goes_on) co_return {};
@@ -105,10 +113,13 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
   const auto census =
       std::make_shared<Census>(lake::Survey(lake::parse_announcements(announcements)), 0, true);
 
+  const DamageHandler skip = [&census](const LiveFile& file) {
+    census->is_of_whole_table = false;
+    census->survey.skip_rows(file.object.records);
+  };
   const FileFilter takes = [&](const LiveFile& file) {
     const bool is_wanted = wanted(file);
-    census->is_of_whole_table = census->is_of_whole_table && is_wanted;
-    if (!is_wanted) census->survey.skip_rows(file.object.records);
+    if (!is_wanted) skip(file);
     return is_wanted;
   };
   const RecordVisitor add = [&census](const lake::Record& record) {
@@ -122,7 +133,7 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
     return true;
   };
 
-  const auto visited = co_await visit_files(draft, takes, add, Pace::merge);
+  const auto visited = co_await visit_files(draft, takes, add, Pace::merge, skip);
   if (!visited) co_return visited.error();
   co_return std::shared_ptr<const Census>(census);
 }

@@ -19,7 +19,7 @@ struct Census {
   bool is_of_whole_table = false;
 };
 // Surveys the JSON payloads in the files that `wanted` selects. Decoded values have the columns of their
-// schemas.
+// schemas. A file that is missing or damaged is left out, so that it holds up no fill of the others.
 Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFilter wanted);
 
 // Returns the ids of the leaves with a guessed type for which no row has a value, not even one that does not

@@ -306,9 +306,8 @@ Task<JobResult<void>> erase_records(Draft& draft) {
   co_return co_await scan.run();
 }
 
-bool has_due_erasures(const Draft& draft) {
-  return draft.context.sink.calls.erasures() != nullptr &&
-         !due_erasures(draft.context, draft.complete_through).empty();
+bool has_due_erasures(const QueueContext& context, std::int64_t complete_through) {
+  return context.sink.calls.erasures() != nullptr && !due_erasures(context, complete_through).empty();
 }
 
 Task<void> erase_from_empty_lake(QueueContext& context, std::int64_t complete_through) {

@@ -37,7 +37,7 @@ Task<void> report_erasures(Draft& draft, std::uint64_t swept_k);
 Task<JobResult<void>> erase_records(Draft& draft);
 
 // Returns whether an erasure of a partition is ready to be applied to the table's files, or is being applied.
-bool has_due_erasures(const Draft& draft);
+bool has_due_erasures(const QueueContext& context, std::int64_t complete_through);
 
 // For a queue that has committed nothing to the lake, reports the erasures with a time up to
 // `complete_through` (µs) as done.

@@ -361,17 +361,48 @@ class Maintainer::Pass {
   // An erasure ends with the columns that only its rows had a value for, because their names can be personal
   // data.
   Task<JobResult<void>> erase(Draft& draft) {
+    const std::vector<TableErasure> earlier = draft.inventory.erasures;
     const auto erased = co_await erase_records(draft);
     const auto ends = [](const TableErasure& one) { return one.rewritten() && one.k == 0 && one.rows > 0; };
-    const bool may_drop = draft.pointer.columns.automatic && draft.inventory.first_k == 1;
-    if (draft.operation != Operation::erase || !may_drop ||
+    if (draft.operation != Operation::erase || draft.inventory.first_k != 1 ||
         std::ranges::none_of(draft.inventory.erasures, ends))
       co_return erased;
 
     auto emptied = co_await find_leaves_without_values(draft);
+    if (emptied && (emptied->empty() || owner_.context_.fields_with_values)) {
+      emptied_leaves_ = *std::move(emptied);
+      co_return erased;
+    }
+
+    // The search has failed, or the erasure became due after this pass began, so windows were not watched.
+    // The rewritten files are committed, but the erasure stays a microsecond short of its end for a later
+    // pass.
+    for (TableErasure& erasure : draft.inventory.erasures)
+      if (ends(erasure)) erasure.clean_before = erasure.before - 1;
+    if (draft.removed.empty() && draft.inventory.erasures == earlier) draft.operation = Operation::append;
     if (!emptied) co_return std::move(emptied.error());
-    emptied_leaves_ = *std::move(emptied);
     co_return erased;
+  }
+
+  // Has the files rewritten that may have erased names in their footers. That changes nothing for a query, so
+  // it follows all fills, and leaves half of the day's budget to them.
+  Task<JobResult<void>> plan_purge(Draft& draft) {
+    const lake::Columns& columns = draft.pointer.columns;
+    if (from_.awaited || columns.purge_before == schedule_.purged_before) co_return {};
+
+    OutdatedFiles outdated(columns, OutdatedFiles::Requested::no);
+    outdated.add_erased_names(columns);
+    const FileFilter is_outdated = [&outdated](const LiveFile& file) { return outdated.contains(file); };
+    const auto bytes = co_await measure_files(draft, is_outdated);
+    if (!bytes) co_return bytes.error();
+
+    const std::uint64_t budget = job_.sink.node.fill_bytes_per_day / 2;
+    if (*bytes == 0 || *bytes > budget) {
+      schedule_.purged_before = columns.purge_before;
+    } else if (state_.fill_bytes + *bytes <= budget) {
+      draft.fill = outdated;
+    }
+    co_return {};
   }
 
   // Decides whether the files that lack values of their columns are filled now, or notes that there are none.
@@ -405,7 +436,7 @@ class Maintainer::Pass {
     if (draft.inventory.first_k <= table_.metadata.windows_omitted + 1) filled_revision_ = columns.revision;
     state_.filled_at = policy_.compact_before;
     if (requested) co_await store_state();
-    co_return JobResult<void>();
+    co_return co_await plan_purge(draft);
   }
 
   Task<JobResult<void>> compact(Draft& draft) {
@@ -461,8 +492,9 @@ class Maintainer::Pass {
   bool schedule_rebuild(const Draft& draft) {
     const bool table_has_more = draft.inventory.first_k > 1 && table_.snapshot_id() == from_.pointer.k &&
                                 table_.metadata.windows_omitted == 0;
-    if (!table_has_more || !(lake::has_successors(draft.pointer.columns) ||
-                             lake::has_unfilled_columns(draft.pointer.columns) || has_due_erasures(draft))) {
+    if (!table_has_more ||
+        !(lake::has_successors(draft.pointer.columns) || lake::has_unfilled_columns(draft.pointer.columns) ||
+          has_due_erasures(job_, draft.complete_through))) {
       schedule_.rebuild = Rebuild::no;
       return false;
     }
@@ -593,7 +625,8 @@ bool Maintainer::due(const Committed& pointer) {
 
 void Maintainer::start(MaintenanceStart from) {
   context_.schedule.poll_at_us = context_.now_us() + kPolicyPollUs;
-  context_.fields_with_values.emplace();
+  context_.fields_with_values.reset();
+  if (has_due_erasures(context_, from.complete_through)) context_.fields_with_values.emplace();
   passes_.start(run_pass(std::move(from)));
 }
 
@@ -604,6 +637,7 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
   } catch (const std::exception& thrown) {
     record_failure(job_, std::string("maintenance threw an exception: ") + thrown.what());
   }
+  if (!prepared_ || prepared_->emptied_leaves.empty()) context_.fields_with_values.reset();
   if (context_.row.maintenance) context_.row.maintenance->running = prepared_.has_value();
   context_.publish();
 }
@@ -629,7 +663,7 @@ MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t comp
   lake::Columns next = next_columns(declared, prepared_->filled_revision, pointer.misfits);
   if (prepared_->census && next.automatic) next = columns_after(*prepared_->census, next);
 
-  std::set<int> emptied = context_.fields_with_values ? prepared_->emptied_leaves : std::set<int>();
+  std::set<int> emptied = prepared_->emptied_leaves;
   std::erase_if(emptied, [this](int id) { return context_.fields_with_values->contains(id); });
   if (!emptied.empty()) next = lake::without_leaves(next, emptied);
 
@@ -652,8 +686,10 @@ void Maintainer::committed(const MaintenanceIntent& intent) {
   status.files_written += done.files_written;
   status.bytes_written += done.bytes_written;
   context_.maintenance_wanted = true;
+  context_.fields_with_values.reset();
   // Revisions begin again after a drop.
-  if (intent.operation == Operation::drop) context_.schedule.filled_revision = 0;
+  if (intent.operation == Operation::drop)
+    context_.schedule.filled_revision = context_.schedule.purged_before = 0;
   context_.log.info("maintenance_committed",
                     {{"k", intent.k},
                      {"operation", boost::describe::enum_to_string(intent.operation, "")},

@@ -68,6 +68,23 @@ lake::Columns object_columns(const WindowPlan& plan, std::span<const PlannedPart
   return lake::without_absent_fields(columns, survey_partitions(plan, partitions, nullptr));
 }
 
+// Calls `visit(cells)` with the typed cells of each record.
+template <class Visit>
+void each_converted_record(const WindowPlan& plan, const ValueDecoder* decoder, lake::Extractor& extractor,
+                           const Visit& visit) {
+  std::optional<ValueDecoder> own = decoder != nullptr ? std::optional(*decoder) : std::nullopt;
+  std::vector<lake::LeafCell> cells;
+
+  const auto extract = [&](lake::Record& record) {
+    if (own) record.decoded = own->decode(record, 0);
+    if (own) record.decoded_key = own->decode_key(record);
+    extract_cells(extractor, record, cells);
+    visit(cells);
+    return Status();
+  };
+  ignore(each_planned_record(plan, plan.partitions, extract), "no record fails");
+}
+
 }  // namespace
 
 std::size_t object_count(const WindowPlan& plan, Layout layout) {
@@ -84,9 +101,11 @@ bool needs_message_columns(const WindowPlan& plan) {
 }
 
 lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
-                       std::span<const std::string> announcements, lake::TreeRules rules) {
-  return survey_partitions(plan, plan.partitions, decoder,
-                           lake::Survey(lake::parse_announcements(announcements), rules));
+                       std::span<const std::string> announcements, lake::TreeRules rules,
+                       const lake::Columns& columns) {
+  lake::Survey survey(lake::parse_announcements(announcements), rules);
+  survey.check_types_of(columns);
+  return survey_partitions(plan, plan.partitions, decoder, std::move(survey));
 }
 
 void extract_cells(lake::Extractor& extractor, const lake::Record& record,
@@ -99,19 +118,35 @@ void extract_cells(lake::Extractor& extractor, const lake::Record& record,
                     lake::key_document(content.key, record.decoded_key), schemas);
 }
 
-Misfits misfits_of(const WindowPlan& plan, const ValueDecoder* decoder, const lake::Columns& columns) {
-  std::optional<ValueDecoder> own = decoder != nullptr ? std::optional(*decoder) : std::nullopt;
-  lake::Extractor extractor(columns);
-  std::vector<lake::LeafCell> cells;
+void convert_on_trial(const WindowPlan& plan, const ValueDecoder* decoder, lake::Extractor& extractor) {
+  each_converted_record(plan, decoder, extractor, [](const auto&) {});
+}
 
-  const auto extract = [&](lake::Record& record) {
-    if (own) record.decoded = own->decode(record, 0);
-    if (own) record.decoded_key = own->decode_key(record);
-    extract_cells(extractor, record, cells);
-    return Status();
-  };
-  ignore(each_planned_record(plan, plan.partitions, extract), "no record fails");
+Misfits misfits_of(const WindowPlan& plan, const ValueDecoder* decoder, const lake::Columns& columns) {
+  lake::Extractor extractor(columns);
+  convert_on_trial(plan, decoder, extractor);
   return Misfits::of(columns, extractor.misfits());
+}
+
+std::set<int> columns_with_values(const WindowPlan& plan, const ValueDecoder* decoder,
+                                  const lake::Columns& columns) {
+  std::set<int> ids;
+  lake::Extractor extractor(columns);
+  extractor.observe_misfits([&ids](const lake::Column& column, const JsonValue&) {
+    lake::each_column({&column, 1}, [&ids](const lake::Column& part) { ids.insert(part.id); });
+  });
+
+  std::vector<bool> has_value(extractor.leaves());
+  each_converted_record(plan, decoder, extractor, [&has_value](std::span<const lake::LeafCell> cells) {
+    for (const lake::LeafCell& cell : cells)
+      if (!lake::is_null(cell.value)) has_value[cell.leaf] = true;
+  });
+
+  std::size_t leaf = 0;
+  lake::each_column(columns, [&](const lake::Column& column) {
+    if (column.is_leaf() && has_value[leaf++]) ids.insert(column.id);
+  });
+  return ids;
 }
 
 Result<BuiltObject> build_object(const WindowPlan& plan, std::size_t index, const ObjectSpec& spec,

@@ -44,14 +44,22 @@ std::size_t object_count(const WindowPlan& plan, Layout layout);
 bool needs_message_columns(const WindowPlan& plan);
 
 // Returns what the window's keys and values show about their columns. `decoder` may be null, and stays unused
-// for the window's objects. `announcements` are those of BrokerPort::announced_types(). CPU-bound.
+// for the window's objects. `announcements` are those of BrokerPort::announced_types(). The survey checks the
+// types of `columns`. CPU-bound.
 lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
-                       std::span<const std::string> announcements, lake::TreeRules rules);
+                       std::span<const std::string> announcements, lake::TreeRules rules,
+                       const lake::Columns& columns);
 // Replaces `cells` by the typed cells of the record.
 void extract_cells(lake::Extractor& extractor, const lake::Record& record,
                    std::vector<lake::LeafCell>& cells);
+// Passes each record of the window to `extractor`. `decoder` is as above. CPU-bound.
+void convert_on_trial(const WindowPlan& plan, const ValueDecoder* decoder, lake::Extractor& extractor);
 // Returns the misfits that the window would have with `columns`. `decoder` is as above. CPU-bound.
 Misfits misfits_of(const WindowPlan& plan, const ValueDecoder* decoder, const lake::Columns& columns);
+
+// Returns the ids of the columns for which the window has a value, even one that does not fit. Likewise.
+std::set<int> columns_with_values(const WindowPlan& plan, const ValueDecoder* decoder,
+                                  const lake::Columns& columns);
 
 // Determines an object's key and encoding.
 struct ObjectSpec {

@@ -7,6 +7,7 @@
 #include "query/state/state_reads.h"
 #include "schema/sample.h"
 #include "sink_format/columns_row.h"
+#include "sink_format/manifest.h"
 #include "sink_runtime/io/calls.h"
 
 namespace queen::catalog {
@@ -102,12 +103,9 @@ sink::ColumnRules rules_of(const Lake& lake) {
   return {.mode = is_parquet ? lake.settings().columns : sink::ColumnMode::manual};
 }
 
-RequestResult<StoredColumns> stored_columns(const Lake& lake, const std::string& queue) {
-  auto pointer = lake.pointer_with_columns(queue);
-  if (!pointer) return RequestError{ErrorCode::lake_unavailable, pointer.error().what};
-
+StoredColumns columns_after(const Lake& lake, const std::string& queue, sink::Committed pointer) {
   const auto row = lake.find(sink::columns_key(queue));
-  StoredColumns out{.pointer = *std::move(pointer), .row = {}, .version = row ? row->version : 0, .next = {}};
+  StoredColumns out{.pointer = std::move(pointer), .row = {}, .version = row ? row->version : 0, .next = {}};
   const auto value = row ? std::optional<std::string>(row->value) : std::nullopt;
   out.next = sink::declared_columns(out.pointer, value, rules_of(lake)).columns;
 
@@ -116,6 +114,35 @@ RequestResult<StoredColumns> stored_columns(const Lake& lake, const std::string&
              .automatic = parsed.automatic,
              .dropped = sink::dropped_ids(parsed, out.pointer.columns)};
   return out;
+}
+
+RequestResult<StoredColumns> stored_columns(const Lake& lake, const std::string& queue) {
+  auto pointer = lake.pointer_with_columns(queue);
+  if (!pointer) return RequestError{ErrorCode::lake_unavailable, pointer.error().what};
+  return columns_after(lake, queue, *std::move(pointer));
+}
+
+// NOLINTNEXTLINE(performance-unnecessary-value-param): the signature of ObjectReader::Read::convert
+Result<std::string> tree_of_manifest(const std::string& /*key*/, Bytes object, std::uint64_t /*bytes_max*/) {
+  const auto manifest = sink::parse_manifest(object);
+  if (!manifest) return manifest.error();
+  return lake::encode_columns(manifest->columns);
+}
+
+// Nobody seals the tree of a deleted queue again, so its key may be retired. The last manifest has the tree
+// too. Returns nullopt if that cannot be read either.
+Task<std::optional<sink::Committed>> pointer_with_manifests_columns(Lake lake, std::string queue) {
+  auto pointer = lake.pointer(queue).value_or(std::nullopt);
+  if (!pointer) co_return std::nullopt;
+
+  sink::Committed& committed = pointer->committed;
+  ObjectReader::Read read{.lake = nullptr,
+                          .keys = {sink::manifest_key(lake.path(queue), committed.k)},
+                          .generation = pointer->created_us,
+                          .convert = tree_of_manifest};
+  const auto trees = co_await std::move(lake).download(std::move(read));
+  if (!trees || !trees->front() || !committed.load_tree(**trees->front())) co_return std::nullopt;
+  co_return std::move(committed);
 }
 
 // Clients do not deal with revisions and ids.
@@ -177,13 +204,17 @@ Reply<LakeColumns> columns_reply(const std::string& queue, const StoredColumns& 
   return out;
 }
 
-Reply<LakeColumns> get_columns(Request& request) {
-  const auto lake = Lake::of(request);
-  if (!lake) return lake.error();
+Task<Reply<LakeColumns>> get_columns(Request& request) {
+  auto lake = Lake::of(request);
+  if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
   const auto stored = stored_columns(*lake, queue);
-  if (!stored) return stored.error();
-  return columns_reply(queue, *stored);
+  if (stored) co_return columns_reply(queue, *stored);
+
+  auto pointer = co_await pointer_with_manifests_columns(*std::move(lake), queue);
+  const auto lake_again = Lake::of(request);  // the download has released it
+  if (!pointer || !lake_again) co_return stored.error();
+  co_return columns_reply(queue, columns_after(*lake_again, queue, *std::move(pointer)));
 }
 
 struct ColumnsRequest {
@@ -258,11 +289,17 @@ RequestResult<std::string> change_columns(const StoredColumns& stored, const Col
   // The key of a dropped column would get an automatic one with the next window.
   std::vector<std::string>& ignored = row.declared.overrides.ignored;
   for (const lake::Column& column : *dropped) {
-    const bool is_one_key = column.pointer.rfind('/') == 0;
-    const bool has_column = std::ranges::count(stored.next, column.pointer, &lake::Column::pointer) > 1;
-    if (stored.next.automatic && !wanted.given.ignored && is_one_key && !has_column &&
-        std::ranges::count(ignored, column.pointer) == 0)
-      ignored.push_back(column.pointer);
+    std::vector<std::string> pointers = column.renamed_to;
+    pointers.insert(pointers.begin(), column.pointer);
+    for (const std::string& pointer : pointers) {
+      const auto has_it = [&](const lake::Column& other) {
+        return other.id != column.id && other.pointer == pointer;
+      };
+      const bool is_one_key = pointer.rfind('/') == 0;
+      if (stored.next.automatic && !wanted.given.ignored && is_one_key &&
+          std::ranges::none_of(stored.next, has_it) && std::ranges::count(ignored, pointer) == 0)
+        ignored.push_back(pointer);
+    }
   }
 
   // A column that has come back with its id is dropped no more.

@@ -142,6 +142,29 @@ def test_a_field_that_gets_its_column_late_has_its_earlier_values(start):
     assert table.sql("SELECT sum(m.f2024) FROM orders") == [(12,)]
 
 
+def test_a_key_of_a_very_wide_stray_has_its_earlier_value_once_it_gets_a_column(start):
+    table = start(**MAINTENANCE)
+    table.ctl("queue", "configure", "orders", "--sink-hold", "default")
+    table.commit(*[{"m": {"a": 1}}] * 200)
+    table.commit({"m": {f"k{n}": 5 for n in range(300)}})
+    table.commit({"m": {"a": 1, "k299": 7}})
+    assert table.sql("SELECT sum(m.k299) FROM orders") == [(12,)]
+
+
+def test_a_missing_file_holds_up_no_fill_of_the_others(start, bucket):
+    table = start()
+    table.commit(*[{"m": {"a": 1}}] * 200)
+    table.commit({"total": 1})
+    table.commit({"total": 7.5})
+    before = table.files()
+    table.commit({"m": {"2024": 1}})
+    [with_stray] = table.files() - before
+
+    bucket.client.delete_object(Bucket=bucket.name, Key=with_stray.split(f"{bucket.name}/", 1)[1])
+    table.restart(**MAINTENANCE)
+    wait_until(table.types, lambda types: types.get("total") == "double", explain=table.broker.log_tail)
+
+
 def test_a_frequent_field_takes_the_place_of_a_rare_one_in_a_full_table(start):
     table = start(**MAINTENANCE)
     table.commit(*({"id": n, f"rare{n}": 1} for n in range(999)))
@@ -192,12 +215,47 @@ def test_only_what_a_schema_has_encoded_is_decoded_as_base64(start, registry):
     table.assert_rows([{"name": b"\1\2"}, {"name__text": "Anna", "_misfits": ["/name"]}])
 
 
+def test_a_string_of_a_json_schema_is_not_decoded_as_base64(start, registry, bucket):
+    table = start(**registry.settings)
+    table.commit(registry.avro("orders", avro_record("Order", name="bytes")).encode({"name": b"\1\2"}))
+    table.commit(registry.json_schema("others", {"title": "Open", "type": "object"}).encode({"name": "Anna"}))
+
+    table.assert_rows([{"name": b"\1\2"}, {"name__text": "Anna", "_misfits": ["/name"]}])
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
 def test_a_value_that_a_schemas_type_cannot_hold_goes_to_a_sibling(start, registry):
-    table = start(**MAINTENANCE, **registry.settings)
+    table = start(**registry.settings)
     table.commit(registry.avro("orders", avro_record("Order", total="long")).encode({"total": 1}))
     table.commit({"total": "many"})
+    table.assert_rows([{"total": 1}, {"total__text": "many", "_misfits": ["/total"]}])
+
+
+def test_a_plain_fraction_under_a_schemas_integer_is_in_the_first_sum(start, registry):
+    large = 2**53 + 1
+    table = start(**MAINTENANCE, **registry.settings)
+    table.ctl("queue", "configure", "orders", "--sink-hold", "default")
+    table.commit(registry.avro("orders", avro_record("Order", total="long")).encode({"total": large}))
+    table.commit({"total": 7.5})
+    table.assert_rows([{"total": large}, {"total": 7.5}])
+
+
+@pytest.mark.parametrize(
+    ("dropped", "expected"),
+    [("amount", [{"net": 1}, {"net": 2}, {"net": 3}]), ("net", [{}, {}, {"amount": 30}])],
+)
+def test_dropping_one_of_two_fields_that_have_had_a_name_leaves_the_other_alone(start, registry, dropped, expected):
+    table = start(**MAINTENANCE, **registry.settings)
+    table.commit(registry.avro("orders", avro_record("Order", amount="long")).encode({"amount": 1}))
+    table.commit(registry.avro("orders", renamed("net", "amount")).encode({"net": 2}))
+    both = registry.avro("orders", avro_record("Order", net="long", amount="long"))
+    table.commit(both.encode({"net": 3, "amount": 30}))
+
+    table.ctl("lake", "drop-column", "orders", dropped)
+    wait_until(table.types, lambda types: dropped not in types)
     table.ctl("lake", "compact", "orders")
-    table.wait_rows([{"total": 1}, {"total__text": "many", "_misfits": ["/total"]}])
+    wait_until(table.files, lambda files: len(files) == 1)
+    table.assert_rows(expected)
 
 
 def test_a_field_below_a_list_of_lists_keeps_its_values_when_it_is_renamed(start, registry):
@@ -244,6 +302,7 @@ def test_a_declared_column_follows_an_alias(start, registry, mode):
 
     for engine in (DuckDb, PyIceberg):
         assert [row["cents"] for row in table.rows(engine)] == [1, 2, 3]
+        assert [row.get("amount") for row in table.rows(engine)] == [None, None, 30 if mode == "auto" else None]
 
 
 def test_infinity_is_a_value(start, registry, bucket):
@@ -256,6 +315,73 @@ def test_infinity_is_a_value(start, registry, bucket):
     assert table.sql("SELECT count(*) FROM orders WHERE wide > 2 AND narrow < 0") == [(1,)]
     assert len(table.iceberg().scan(row_filter="wide > 2").to_arrow()) == 1
     assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+def test_nan_is_a_value_that_no_bound_hides(start, registry, bucket):
+    table = start(**registry.settings)
+    avro = registry.avro("orders", avro_record("Order", wide="double", narrow="float"))
+    table.commit(avro.encode({"wide": math.nan, "narrow": math.nan}), avro.encode({"wide": 1.5, "narrow": 1.5}))
+
+    assert table.sql("SELECT isnan(wide), isnan(narrow), _misfits FROM orders WHERE wide > 2") == [(True, True, None)]
+    assert len(table.iceberg().scan(row_filter="narrow is nan").to_arrow()) == 1
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+def objects_with(bucket, text: bytes) -> list[str]:
+    def has_it(key: str) -> bool:
+        try:
+            return text in bucket.client.get_object(Bucket=bucket.name, Key=key)["Body"].read()
+        except bucket.client.exceptions.NoSuchKey:
+            return False
+
+    return list(filter(has_it, bucket.keys()))
+
+
+def test_an_erased_name_leaves_the_footers_and_manifests_of_other_files_also_in_manual_mode(start, bucket):
+    table = start(**MAINTAINED)
+    table.commit({"consent": {"ada.lovelace": True}}, partition="cust-7")
+    table.commit({"consent": {"newsletter": True}}, partition="cust-8")
+    table.ctl("lake", "columns", "orders", "--mode", "manual")
+    table.commit({"consent": {"newsletter": False}}, partition="cust-8")
+
+    erase(table.broker, "cust-7")
+    wait_erasure(table.broker, "cust-7")
+    assert table.types() == {"consent": {"newsletter": "boolean"}}
+    wait_until(lambda: objects_with(bucket, b"lovelace"), lambda keys: keys == [], interval=0.3)
+
+
+def test_an_erasure_ends_only_once_its_search_for_empty_columns_has_succeeded(start, bucket):
+    table = start()
+    table.commit({"consent": {"newsletter": True}}, partition="cust-8")
+    [other] = (path.split(f"{bucket.name}/", 1)[1] for path in table.files())
+    table.commit({"consent": {"ada.lovelace": True}}, partition="cust-7")
+    body = bucket.client.get_object(Bucket=bucket.name, Key=other)["Body"].read()
+    bucket.client.delete_object(Bucket=bucket.name, Key=other)
+
+    table.restart(**MAINTAINED)
+    erase(table.broker, "cust-7")
+    wait_until(table.status, lambda queue: queue["contents"]["rows"] == 1)
+    bucket.client.put_object(Bucket=bucket.name, Key=other, Body=body)
+    table.restart(**MAINTAINED)
+
+    wait_erasure(table.broker, "cust-7")
+    assert table.types() == {"consent": {"newsletter": "boolean"}}
+
+
+def test_the_columns_of_a_deleted_queue_are_listed_after_their_key_is_retired(make_broker, bucket):
+    old, new = "7" * 64, "8" * 64
+    table = Table(make_broker(**bucket.settings("*", **AUTOMATIC), QUEEN_ENCRYPTION_KEY=old).start())
+    table.broker.post("/api/v1/configure", {"queue": "orders", "options": {"encryptionEnabled": True}})
+    table.commit({"total": 1})
+    [key] = table.broker.get("/api/v1/system/encryption-keys").json()["keys"]
+    assert table.broker.session.delete(table.broker.url("/api/v1/resources/queues/orders")).ok
+
+    table.restart(QUEEN_ENCRYPTION_KEY=new, QUEEN_ENCRYPTION_OLD_KEYS=old)
+    assert table.broker.post("/api/v1/system/encryption-keys", {"keyId": key["keyId"], "state": "retired"}).ok
+    table.restart(QUEEN_ENCRYPTION_KEY=new)
+
+    listed = wait_until(lambda: table.broker.get("/api/v1/lake/queues/orders/columns"), lambda response: response.ok)
+    assert [column["name"] for column in listed.json()["schema"]] == ["total"]
 
 
 def test_the_names_of_an_encrypted_queues_fields_are_sealed_and_go_with_an_erasure(start):

@@ -419,7 +419,8 @@ Status compare_typed_values(BytesView object, const parquet::RowGroupMetaData& g
 
   const auto is_stored = [&](const LeafCell& cell) {
     const Cell& stored = readers[cell.leaf].next();
-    return stored == cell.value && readers[cell.leaf].has_levels_of(cell);
+    return (stored == cell.value || (is_nan(stored) && is_nan(cell.value))) &&
+           readers[cell.leaf].has_levels_of(cell);
   };
 
   std::array<Cell, kPayloadFieldId> fixed;

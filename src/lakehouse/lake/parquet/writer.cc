@@ -177,7 +177,11 @@ class ChunkWriter {
     encode_deferred();
     if (writer_->type() == parquet::Type::BYTE_ARRAY && !is_header_leaf())
       metadata_.SetStatistics(text_statistics());
-    return writer_->Close();
+    const std::int64_t bytes = writer_->Close();
+
+    // Parquet's bounds leave NaN out, but DuckDB and Spark sort it above all numbers, and would skip its row.
+    if (has_nan_) metadata_.SetStatistics(parquet::EncodedStatistics().set_null_count(nulls_));
+    return bytes;
   }
 
  private:
@@ -236,6 +240,9 @@ class ChunkWriter {
       if (!is_null(cells[i].value)) values[count++] = to_parquet(std::get<Value>(cells[i].value));
     }
 
+    if constexpr (std::is_floating_point_v<Value>)
+      has_nan_ = has_nan_ ||
+                 std::any_of(values.get(), values.get() + count, [](Value one) { return std::isnan(one); });
     nulls_ += static_cast<std::int64_t>(cells.size() - count);
     const bool repeated = metadata_.descr()->max_repetition_level() > 0;
     static_cast<Writer&>(*writer_).WriteBatch(std::ssize(cells), definitions,
@@ -257,6 +264,7 @@ class ChunkWriter {
   std::shared_ptr<parquet::ColumnWriter> writer_;
   TextBounds bounds_;
   std::int64_t nulls_ = 0;
+  bool has_nan_ = false;
   // Compressing the payloads evicts a dictionary of strings from the processor's cache. The batches of a
   // typed string column are therefore encoded many at a time, which does not change the output.
   const bool defers_;

@@ -1,6 +1,7 @@
 // One value of one column, in Parquet's physical representation.
 #pragma once
 
+#include <cmath>
 #include <cstdint>
 #include <variant>
 
@@ -13,6 +14,12 @@ using Cell = std::variant<std::monostate, bool, std::int32_t, std::int64_t, floa
 
 inline bool is_null(const Cell& cell) {
   return std::holds_alternative<std::monostate>(cell);
+}
+
+inline bool is_nan(const Cell& cell) {
+  if (const auto* narrow = std::get_if<float>(&cell)) return std::isnan(*narrow);
+  const auto* wide = std::get_if<double>(&cell);
+  return wide != nullptr && std::isnan(*wide);
 }
 
 // A value or a NULL at its place in a row. The levels say how much of the path to the leaf is present, and in

@@ -60,11 +60,14 @@ Cell to_floating(const JsonValue& value) {
 }
 
 // JSON has no number for these, so decoders and PostgreSQL write them as strings.
-Cell to_infinity(BytesView text, ColumnType type) {
+Cell to_non_finite(BytesView text, ColumnType type) {
   if (type != ColumnType::float32 && type != ColumnType::float64) return {};
-  if (text != "Infinity" && text != "-Infinity") return {};
-  const float infinity = (text.front() == '-' ? -1.0F : 1.0F) * std::numeric_limits<float>::infinity();
-  return type == ColumnType::float32 ? Cell(infinity) : Cell(double{infinity});
+  if (text != "Infinity" && text != "-Infinity" && text != "NaN") return {};
+
+  using Limits = std::numeric_limits<float>;
+  const float value =
+      text == "NaN" ? Limits::quiet_NaN() : (text.front() == '-' ? -1.0F : 1.0F) * Limits::infinity();
+  return type == ColumnType::float32 ? Cell(value) : Cell(double{value});
 }
 
 Cell to_text(const JsonValue& value, std::size_t bytes_max, StringArena& arena) {
@@ -266,7 +269,7 @@ ValueKinds kinds_held_by(const Column& column) {
 [[gnu::flatten]] Cell convert(const JsonValue& value, const Column& column, StringArena& arena,
                               TreeRules rules) {
   if (value.kind == JsonKind::string && rules != TreeRules::v1 && !column.has_type_from(TypeSource::values))
-    if (const Cell infinity = to_infinity(value.unquoted(), column.type); !is_null(infinity)) return infinity;
+    if (const Cell cell = to_non_finite(value.unquoted(), column.type); !is_null(cell)) return cell;
   if (column.inferred && would_change(value, column, rules)) return {};
 
   switch (column.type) {

@@ -122,7 +122,19 @@ class Declaration {
 
     Column successor = wanted;
     give_new_ids(successor, tree_);
+    const std::vector<std::string> names = names_of_field(last);
     add_successor(siblings, first, std::move(successor), at_top);
+    siblings.back().renamed_to = names;
+  }
+
+  // Returns `renamed_to` for a declared column that takes the place of `column`, and must read the same keys.
+  std::vector<std::string> names_of_field(const Column& column) const {
+    if (!column.inferred || column.inferred->aliases.empty() || tree_.rules == TreeRules::v1)
+      return column.renamed_to;
+    std::vector<std::string> names = column.inferred->aliases;
+    names.resize(std::min(names.size(), kAliasesMax - 1));
+    names.push_back(column.pointer);
+    return names;
   }
 
   void change_in_place(Column& column, const Column& wanted) {
@@ -130,7 +142,11 @@ class Declaration {
       return std::tie(one.pointer, one.type, one.precision, one.unit);
     };
     if (source(column) != source(wanted)) fill_older_objects();
-    if (column.pointer != wanted.pointer) column.renamed_to.clear();
+    column.renamed_to = names_of_field(column);
+    if (column.pointer != wanted.pointer) {
+      column.renamed_to.clear();
+      column.handovers.clear();
+    }
     column.pointer = wanted.pointer;
     column.type = wanted.type;
     column.precision = wanted.precision;
@@ -205,7 +221,8 @@ Result<Columns> declare_columns(const Columns& current, const Declarations& decl
 }
 
 Declarations declarations_of(const Columns& columns) {
-  return {.columns = declared_among(columns), .overrides = columns.overrides};
+  return {.columns = declared_among(columns),
+          .overrides = {columns.overrides.ignored, types_at_present_paths(columns)}};
 }
 
 }  // namespace queen::lake

@@ -1,6 +1,7 @@
 #include "lake/typed/extractor.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 #include <utility>
 
@@ -11,6 +12,13 @@
 #include "lake/typed/tree_edits.h"
 
 namespace queen::lake {
+namespace {
+
+const std::vector<std::string>& other_pointers(const Column& column) {
+  return column.inferred ? column.inferred->aliases : column.renamed_to;
+}
+
+}  // namespace
 
 std::size_t repeated_cells_max(std::size_t payload_bytes) {
   constexpr std::size_t kPerRow = 16'384;
@@ -22,11 +30,13 @@ std::size_t repeated_cells_max(std::size_t payload_bytes) {
 
 RowSchemas RowSchemas::of(BytesView value, BytesView key) {
   // In Confluent's framing, four bytes of id follow a zero.
+  constexpr std::size_t kPrefixBytes = 5;
   const auto id_in = [](BytesView framed) -> std::optional<std::uint32_t> {
-    if (framed.size() < 5) return std::nullopt;
-    return static_cast<std::uint32_t>(from_big_endian(framed.substr(0, 5)));
+    if (framed.size() < kPrefixBytes) return std::nullopt;
+    return static_cast<std::uint32_t>(from_big_endian(framed.substr(0, kPrefixBytes)));
   };
-  return {id_in(value), id_in(key)};
+  const auto body_of = [](BytesView framed) { return framed.substr(std::min(framed.size(), +kPrefixBytes)); };
+  return {id_in(value), id_in(key), body_of(value), body_of(key)};
 }
 
 Extractor::Extractor(Columns columns, std::uint32_t first_leaf)
@@ -95,16 +105,10 @@ void Extractor::compile_pointers(Node& parent) {
 
   for (Node& field : parent.fields) {
     field.first_alias = pointers.size();
-    const auto& aliases = field.column->inferred ? field.column->inferred->aliases : field.column->renamed_to;
+    const auto& aliases = other_pointers(*field.column);
     pointers.insert(pointers.end(), aliases.begin(), aliases.end());
     field.end_alias = pointers.size();
-
-    if (columns_.rules == TreeRules::v1 || !field.column->inferred || aliases.empty()) continue;
-    for (Node& other : parent.fields)
-      if (other.column->inferred && !other.column->is_text_sibling() &&
-          std::ranges::contains(aliases, other.column->pointer) &&
-          other.column->pointer != field.column->pointer)
-        other.former_owner = static_cast<std::size_t>(&field - parent.fields.data());
+    for (const Handover& handover : field.column->handovers) pointers.push_back(handover.renamed_to);
   }
 
   for (const std::string_view path : columns_.overrides.ignored)
@@ -113,19 +117,21 @@ void Extractor::compile_pointers(Node& parent) {
   parent.pointers.emplace(pointers);
 }
 
-void Extractor::begin_row(std::vector<LeafCell>& row, std::size_t payload_bytes, RowSchemas schemas) {
+void Extractor::begin_row(std::vector<LeafCell>& row, BytesView payload, BytesView key,
+                          const RowSchemas& schemas) {
   row_ = &row;
-  schemas_ = schemas;
-  schema_ = schemas.value;
+  value_ = {schemas.value, schemas.value_body, payload};
+  key_ = {schemas.key, schemas.key_body, key};
+  part_ = &value_;
   arena_.clear();
   misfit_paths_.clear();
   has_unplaced_ = false;
-  cells_left_ = repeated_cells_max(payload_bytes);
+  cells_left_ = repeated_cells_max(payload.size() + key.size());
 }
 
 void Extractor::extract(BytesView payload, std::vector<LeafCell>& row, BytesView key, RowSchemas schemas) {
   if (leaves() == 0) return;
-  begin_row(row, payload.size() + key.size(), schemas);
+  begin_row(row, payload, key, schemas);
   if (payload.empty()) {
     std::ranges::fill(top_values_, JsonValue());
   } else if (!find_top_values(payload)) {
@@ -136,7 +142,7 @@ void Extractor::extract(BytesView payload, std::vector<LeafCell>& row, BytesView
 }
 
 void Extractor::reject(std::vector<LeafCell>& row, BytesView key, RowSchemas schemas) {
-  begin_row(row, key.size(), schemas);
+  begin_row(row, {}, key, schemas);
   std::ranges::fill(top_values_, JsonValue());
   for (const Node& node : root_.fields)
     if (!node.column->inferred) ++misfits_[node.number];
@@ -149,7 +155,7 @@ bool Extractor::find_top_values(BytesView payload) {
   if (payload.size() > kParsedPayloadBytesMax || !is_utf8(payload)) return false;
   const bool has_envelope = columns_.is_tree() && value_envelope_.open(payload);
   const BytesView document = has_envelope ? value_envelope_.content() : payload;
-  if (has_envelope && !schema_) schema_ = schemas_.value = 0;
+  if (has_envelope) value_ = {.schema = value_.schema.value_or(0), .has_base64 = true};
   if (!root_.pointers->find(document)) return false;
   for (std::size_t i = 0; i < top_values_.size(); ++i) top_values_[i] = value_of(root_, i);
 
@@ -176,7 +182,7 @@ void Extractor::find_key(BytesView key) {
   JsonValue value;
   const bool is_text = is_utf8(key);
   const bool has_envelope = is_text && key_envelope_.open(key);
-  if (has_envelope && !schemas_.key) schemas_.key = 0;
+  if (has_envelope) key_ = {.schema = key_.schema.value_or(0), .has_base64 = true};
   JsonScanner scanner(has_envelope ? key_envelope_.content() : key);
   if (!is_text || !scanner.value(value) || !scanner.done()) {
     for (const std::size_t field : key_fields_) ++misfits_[root_.fields[field].number];
@@ -193,17 +199,14 @@ void Extractor::find_key(BytesView key) {
 // place.
 JsonValue Extractor::value_of(const Node& parent, std::size_t field) {
   const Node& node = parent.fields[field];
-  if (node.former_owner && !has_taken_its_key(parent, field)) return {};
-
   JsonValue value = parent.pointers->value(field);
+  if (node.first_alias == node.end_alias && node.column->handovers.empty()) return value;
+  if (!owns_key(parent, node, node.column->pointer)) value = {};
+
   for (std::size_t alias = node.first_alias; alias < node.end_alias; ++alias) {
     const JsonValue& other = parent.pointers->value(alias);
-    const auto has_it = [&](const Node& sibling) {
-      const auto index = static_cast<std::size_t>(&sibling - parent.fields.data());
-      return sibling.former_owner && parent.pointers->value(index).text.data() == other.text.data() &&
-             has_taken_its_key(parent, index);
-    };
-    if (other.is_null() || (node.column->inferred && std::ranges::any_of(parent.fields, has_it))) continue;
+    if (other.is_null() || other.text.data() == value.text.data()) continue;
+    if (!owns_key(parent, node, other_pointers(*node.column)[alias - node.first_alias])) continue;
 
     // For a declared column, the newest name counts: an older one beside it is another field's.
     if (!value.is_null() && (node.column->inferred || columns_.automatic)) report_other_keys(parent);
@@ -212,12 +215,25 @@ JsonValue Extractor::value_of(const Node& parent, std::size_t field) {
   return value;
 }
 
-// Returns whether the row means `field` by its key, and not the key's former owner.
-bool Extractor::has_taken_its_key(const Node& parent, std::size_t field) const {
-  const Node& node = parent.fields[field];
-  const int first_schema = node.column->inferred->first_schema;
-  return !parent.pointers->value(*node.former_owner).text.empty() ||
-         (first_schema > 0 && std::cmp_greater_equal(schema_.value_or(0), first_schema));
+// Returns whether the row means `node` by `pointer`, and not a field that had the key before or after it.
+bool Extractor::owns_key(const Node& parent, const Node& node, std::string_view pointer) const {
+  std::size_t renamed = node.end_alias;
+  for (const Handover& handover : node.column->handovers) {
+    const bool has_renamed_key = !parent.pointers->value(renamed++).text.empty();
+    const bool is_done = handover.is_done(has_renamed_key, part_->schema.value_or(0));
+    if (handover.pointer == pointer && is_done != handover.is_taker) return false;
+  }
+  return true;
+}
+
+// Only a decoder writes bytes as base64. A value of a JSON Schema has a schema too, but was produced as the
+// text that it still is, except for white space.
+bool Extractor::has_base64() {
+  if (!part_->has_base64) {
+    const auto printed = std::views::filter([](char c) { return static_cast<unsigned char>(c) > ' '; });
+    part_->has_base64 = part_->schema && !std::ranges::equal(part_->body | printed, part_->json | printed);
+  }
+  return *part_->has_base64;
 }
 
 void Extractor::name_misfit(std::string_view path) {
@@ -247,7 +263,7 @@ void Extractor::report_other_keys(const Node& node) {
 void Extractor::emit_row(BytesView key) {
   if (!key.empty() && (expects_key_ || !key_fields_.empty())) find_key(key);
   for (std::size_t i = 0; i < top_values_.size(); ++i) {
-    if (!key_fields_.empty()) schema_ = std::ranges::contains(key_fields_, i) ? schemas_.key : schemas_.value;
+    if (!key_fields_.empty()) part_ = std::ranges::contains(key_fields_, i) ? &key_ : &value_;
     emit_field(root_, i, top_values_[i], 0);
   }
   emit_misfits();
@@ -277,8 +293,8 @@ void Extractor::emit(Node& node, const JsonValue& value, std::int16_t repetition
 
   const ColumnType type = node.column->type;
   if (node.column->is_leaf()) {
-    const bool is_plain_text = type == ColumnType::binary && !schema_ && node.column->inferred &&
-                               node.column->inferred->needs_schema;
+    const bool is_plain_text = type == ColumnType::binary && node.column->inferred &&
+                               node.column->inferred->needs_schema && !has_base64();
     const Cell cell = is_plain_text ? Cell() : convert(value, *node.column, arena_, columns_.rules);
     if (!is_null(cell))
       return row_->push_back(
@@ -297,6 +313,7 @@ void Extractor::emit(Node& node, const JsonValue& value, std::int16_t repetition
     row_->resize(before);
   }
 
+  if (observer_) observer_(*node.column, value);
   ++misfits_[node.number];
   has_unheld_ = true;
   name_misfit(node.path);

@@ -17,6 +17,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -47,6 +48,7 @@ inline BytesView key_document(std::optional<BytesView> key, BytesView decoded_ke
 // The ids of the schemas from which a row's payload and key were decoded.
 struct RowSchemas {
   std::optional<std::uint32_t> value = {}, key = {};
+  BytesView value_body = {}, key_body = {};  // what follows the id
 
   // The arguments are the bytes as they were produced, or empty if they were not decoded.
   static RowSchemas of(BytesView value, BytesView key);
@@ -70,6 +72,9 @@ class Extractor {
   void reject(std::vector<LeafCell>& row, BytesView key = {}, RowSchemas schemas = {});
   // See RecordWriter::misfits().
   const std::vector<std::uint64_t>& misfits() const { return misfits_; }
+  // Calls `observer` from now on with each value that the type of a column does not hold.
+  using MisfitObserver = std::function<void(const Column&, const JsonValue&)>;
+  void observe_misfits(MisfitObserver observer) { observer_ = std::move(observer); }
 
  private:
   struct Node {
@@ -85,11 +90,10 @@ class Extractor {
     std::optional<std::size_t> text_sibling = {};  // among the fields of its struct; only the last of a chain
     bool is_emitted_with_field = false;            // of that sibling
     std::vector<Node> fields = {};
-    // Of a struct: the pointers of its fields, then their aliases, and then the keys that are ignored.
+    // Of a struct: the pointers of its fields, then their aliases and handovers, and then the ignored keys.
     std::optional<PointerSet> pointers = {};
-    std::size_t first_alias = 0, end_alias = 0;  // among the pointers of the struct around it
-    // The sibling that had this field's key before it was renamed, and keeps it as an alias.
-    std::optional<std::size_t> former_owner = {};
+    // Among the pointers of the struct around it. `renamed_to` of its handovers follow the aliases.
+    std::size_t first_alias = 0, end_alias = 0;
   };
 
   void compile_fields(Node& parent, std::span<const Column> fields);
@@ -99,7 +103,8 @@ class Extractor {
   bool find_top_values(BytesView payload);
   void find_key(BytesView key);
   JsonValue value_of(const Node& parent, std::size_t field);
-  bool has_taken_its_key(const Node& parent, std::size_t field) const;
+  bool owns_key(const Node& parent, const Node& node, std::string_view pointer) const;
+  bool has_base64();
   void name_misfit(std::string_view path);
   void report_unplaced(std::string_view path);
   bool has_other_values(const Node& node) const;
@@ -113,7 +118,7 @@ class Extractor {
   bool emit_entries(Node& node, const JsonValue& value, std::int16_t repetition);
   void emit_nulls(const Node& node, int definition, std::int16_t repetition);
   void emit_misfits();
-  void begin_row(std::vector<LeafCell>& row, std::size_t payload_bytes, RowSchemas schemas);
+  void begin_row(std::vector<LeafCell>& row, BytesView payload, BytesView key, const RowSchemas& schemas);
   bool take_cells(const Node& node);
 
   const Columns columns_;
@@ -128,12 +133,18 @@ class Extractor {
   std::optional<std::size_t> key_copy_;
   bool expects_key_ = false;  // a key without a column is a misfit
   ConnectEnvelope value_envelope_, key_envelope_;
+  MisfitObserver observer_;
 
   // The state of the current row.
   std::vector<LeafCell>* row_ = nullptr;
   std::vector<JsonValue> top_values_;  // for the fields of `root_`
-  RowSchemas schemas_;
-  std::optional<std::uint32_t> schema_;  // of the part that is being read; 0 in an envelope of Kafka Connect
+  struct Part {
+    std::optional<std::uint32_t> schema = {};  // 0 in an envelope of Kafka Connect
+    BytesView body = {}, json = {};            // as it was produced, and as it was decoded
+    std::optional<bool> has_base64 = {};       // unset until a binary column asks
+  };
+  Part value_, key_;
+  Part* part_ = &value_;  // the one that is being read
   bool has_unplaced_ = false;
   bool has_unheld_ =
       false;  // a misfit since the last field began, which no successor or text sibling has taken

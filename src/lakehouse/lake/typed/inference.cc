@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/strings.h"
+#include "lake/omitted_keys.h"
 #include "lake/successors.h"
 #include "lake/typed/conversion.h"
 #include "lake/typed/map_rule.h"
@@ -214,6 +215,7 @@ class Growth {
     auto successor = make_successor(last, shape, *repair, place);
     repairing_ = false;
     if (!successor) return;
+    if (omits_keys(last)) omit_any_key({&*successor, 1});
     ++successors_;
     add_successor(fields, first, *std::move(successor), place.depth == 1);
   }
@@ -345,16 +347,17 @@ class Growth {
 };
 
 // Returns `tree` with as many of the fields that have `values_min` values as it has room for. They are too
-// many to take them all.
-Columns with_some_fields(const Columns& tree, const Survey& survey, std::uint64_t values_min) {
+// many to take them all. Returns nullopt if it has room for none.
+std::optional<Columns> with_some_fields(const Columns& tree, const Survey& survey, std::uint64_t values_min) {
   // Long keys can reach the limit of bytes before that of leaves.
   for (std::size_t leaves = kLeavesMax - std::min(kLeavesMax, count_leaves(tree)); leaves > 0; leaves /= 2) {
     Columns some = tree;
     Growth(some, survey, {.values_min = values_min, .leaves = leaves}).run();
     apply_overrides(some);
+    note_omitted_keys(some, survey);
     if (validate_columns(some)) return some;
   }
-  return tree;
+  return std::nullopt;
 }
 
 // The announcement may add `leaves` leaves, and so may the schemas together.
@@ -362,15 +365,9 @@ void adopt_known_types(Columns& tree, const Survey& survey, std::size_t leaves, 
   if (const auto& announced = survey.announcement())
     adopt_announced(tree, survey.open_decimals().sized(announced->payload, tree), leaves, successors);
   for (const Column& schema : survey.schemas()) {
+    follow_renames(tree, schema);  // first, or a renamed field would get an automatic column too
     adopt_schema(tree, schema, leaves, successors);
-    follow_renames(tree, schema);
   }
-}
-
-// A successor that could never take its place would hide a name for good.
-bool fits_once_promoted(Columns tree) {
-  if (!validate_columns(tree)) return false;
-  return !promote_in(tree, [](const Column&) { return true; }) || validate_columns(tree).has_value();
 }
 
 void fill_released_paths(Columns& tree) {
@@ -439,6 +436,7 @@ Columns with_frequent_fields(const Columns& tree, const Survey& survey, std::uin
     for (const auto& [values, id] : rare | std::views::take(evicted)) ids.insert(id);
     Columns next = grown;
     remove_leaves(next, ids);
+    note_omitted_keys(next, survey);
     next.fill_before = next.revision;  // so that `_misfits` tells where a column has gone
     if (validate_columns(next)) return next;
     if (evicted >= rare.size()) return tree;
@@ -452,7 +450,11 @@ Columns infer_columns(const Columns& current, const Survey& survey) {
   start.automatic = true;
   if (start.rules < survey.rules()) {
     start.rules = survey.rules();
-    if (current.is_tree() && !current.empty()) refill_misfits(start);
+    if (current.is_tree() && !current.empty()) {
+      refill_misfits(start);
+      omit_any_key(start);  // the first rules did not record them
+      start.omitted_keys = OmittedKeys::any;
+    }
   }
   const bool has_types = survey.announcement() || !survey.schemas().empty();
 
@@ -467,8 +469,12 @@ Columns infer_columns(const Columns& current, const Survey& survey) {
       apply_overrides(next);
       replace_instead_of_renaming(next, current);
 
-      if (is_same_tree(next, current) || fits_once_promoted(next)) {
-        if (values_min > 1) next = with_some_fields(next, survey, values_min / 2);
+      // What is omitted is known only at the end, but the record of it must fit too.
+      Columns noted = next;
+      note_omitted_keys(noted, survey);
+      if (is_same_tree(noted, current) || fits_once_promoted(noted)) {
+        next = values_min > 1 ? with_some_fields(next, survey, values_min / 2).value_or(noted)
+                              : std::move(noted);
         fill_released_paths(next);
         return is_same_tree(next, current) ? current : next;
       }

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 
-#include "lake/survey.h"
 #include "lake/typed/tree_edits.h"
 
 namespace queen::lake {
@@ -23,29 +22,14 @@ bool show_filled_columns(std::vector<Column>& siblings, FunctionRef<bool(const C
   return shown;
 }
 
-void add_text_siblings(Columns& tree, std::vector<Column>& siblings, MisfitsOf stored) {
-  for (std::size_t i = 0, end = siblings.size(); i < end; ++i) {
-    Column* inner = &siblings[i];
-    bool has_misfits = stored(inner->id) > 0;
-    for (; !inner->is_leaf() && inner->type != ColumnType::structure;
-         has_misfits = has_misfits || stored(inner->id) > 0)
-      inner = &inner->fields.back();
-    add_text_siblings(tree, inner->fields, stored);
-
-    const Column& field = siblings[i];
-    const bool is_settled = field.replaces == 0 && chain_end(siblings, i) == i;
-    const bool is_from_schema = inner->has_type_from(TypeSource::schema) && field.pointer != kKeyPointer;
-    if (has_misfits && is_settled && is_from_schema && !text_sibling_of(siblings, field))
-      add_text_sibling(tree, siblings, i, ValueKinds::of({ValueKind::text}));
-  }
-}
-
 }  // namespace
 
 Columns with_text_siblings(const Columns& current, MisfitsOf stored) {
   if (!current.automatic || current.rules == TreeRules::v1) return current;
   Columns next = next_tree(current);
-  add_text_siblings(next, next, stored);
+  add_text_siblings(next, next, [&stored](const Column& column) {
+    return column.has_type_from(TypeSource::schema) && stored(column.id) > 0;
+  });
   return next.last_id != current.last_id && validate_columns(next) ? next : current;
 }
 
@@ -66,18 +50,6 @@ bool has_successors(const Columns& tree) {
 bool has_unfilled_columns(const Columns& tree) {
   Columns shown = tree;
   return show_filled_columns(shown, [](const Column&) { return true; });
-}
-
-bool has_late_fields(const Columns& tree, const Columns& former) {
-  bool found = false;
-  each_column(tree, [&](const Column& column) {
-    const auto is_stray = [&former](const Column& field) {
-      return field.since > former.revision && field.inferred && looks_like_data(key_of(field));
-    };
-    found = found || (column.type == ColumnType::structure && column.since <= former.revision &&
-                      std::ranges::any_of(column.fields, is_stray));
-  });
-  return found || 2 * count_leaves(former) > kLeavesMax;
 }
 
 bool hide_new_columns(std::vector<Column>& siblings, int revision) {
@@ -102,7 +74,9 @@ void hide_replaced_columns(std::vector<Column>& siblings, int revision) {
 Columns without_leaves(const Columns& current, const std::set<int>& ids) {
   Columns next = next_tree(current);
   remove_leaves(next, ids);
-  return is_same_tree(next, current) ? current : next;
+  if (is_same_tree(next, current)) return current;
+  next.purge_before = next.revision;
+  return next;
 }
 
 bool mark_lacking_columns(std::vector<Column>& siblings, MisfitsOf in_window, MisfitsOf stored) {
@@ -125,7 +99,8 @@ bool mark_lacking_columns(std::vector<Column>& siblings, MisfitsOf in_window, Mi
     // filled.
     const Column& last = siblings[chain_end(siblings, i)];
     const bool is_declared = !last.inferred || last.has_type_from(TypeSource::declaration);
-    column.lacks_values = count(column, in_window) > count(last, in_window) ||
+    const bool misreads = !is_declared && innermost(column).inferred->needs_schema;
+    column.lacks_values = misreads || count(column, in_window) > count(last, in_window) ||
                           (!is_declared && count(column, stored) > count(last, stored));
     marked = marked || column.lacks_values;
   }

@@ -28,6 +28,11 @@ void skip_value(JsonScanner& scanner) {
   scanner.value(skipped);
 }
 
+// Returns the element or the value of the column of `shape`, if that has the type `type`.
+const Column* part_column(const Shape& shape, ColumnType type) {
+  return shape.column != nullptr && shape.column->type == type ? &shape.column->fields.back() : nullptr;
+}
+
 }  // namespace
 
 bool looks_like_data(std::string_view key) {
@@ -83,6 +88,10 @@ Survey::Survey(std::optional<Announcement> announcement, TreeRules rules)
       open_decimals_(announcement_ ? OpenDecimals(*announcement_) : OpenDecimals()),
       rules_(rules) {}
 
+void Survey::check_types_of(const Columns& tree) {
+  if (tree.automatic && has_types_from_schemas(tree)) checked_ = tree;
+}
+
 void Survey::add(BytesView json, Part part) {
   ++rows_;
   if (part == Part::key && announcement_ && announcement_->key_in_payload) return;
@@ -121,7 +130,10 @@ void Survey::add_schema(Column schema, Part part, std::uint32_t id) {
 }
 
 bool Survey::add_value(JsonScanner& scanner, Shape& shape, int depth) {
-  const auto count = [&shape](ValueKind kind) { ++shape.counts[static_cast<std::size_t>(kind)]; };
+  const auto count = [&](ValueKind kind, const JsonValue& value = {}) {
+    ++shape.counts[static_cast<std::size_t>(kind)];
+    if (shape.column != nullptr) check_type(*shape.column, kind, value);
+  };
   const char first = scanner.peek();
   ++values_;
 
@@ -129,7 +141,7 @@ bool Survey::add_value(JsonScanner& scanner, Shape& shape, int depth) {
   if (depth >= kNestingDepthMax || (first != '{' && first != '[')) {
     JsonValue value;
     if (!scanner.value(value) || value.is_null()) return false;
-    count(kind_of(value, rules_));
+    count(kind_of(value, rules_), value);
     return true;
   }
 
@@ -140,7 +152,8 @@ bool Survey::add_value(JsonScanner& scanner, Shape& shape, int depth) {
   }
   count(ValueKind::array);
   for (scanner.enter_array(); scanner.next_element();) {
-    Shape* elements = part_of(shape.elements);
+    Shape* elements =
+        shape.elements ? shape.elements.get() : part_of(shape.elements, part_column(shape, ColumnType::list));
     if (elements != nullptr) {
       add_value(scanner, *elements, depth + 1);
     } else {
@@ -184,18 +197,44 @@ void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
 // map.
 Shape* Survey::member_of(Shape& shape, std::string_view key, std::size_t keys_max) {
   if (const auto known = shape.members.find(key); known != shape.members.end()) return &known->second;
-  if (shape.members.size() >= keys_max || key.size() >= kPointerBytesMax)
-    return part_of(shape.further_members);
+  if (shape.members.size() >= keys_max || key.size() >= kPointerBytesMax) {
+    const Column* map_value = part_column(shape, ColumnType::map);
+    if (!checked_.empty() && map_value == nullptr) may_have_misfits_ = true;
+    return part_of(shape.further_members, map_value);
+  }
   if (!take_path()) return nullptr;
 
   Shape& member = shape.members[std::string(key)];
   member.key_is_data = looks_like_data(key);
+  member.column = column_of_member(shape, key);
   return &member;
 }
 
-Shape* Survey::part_of(std::unique_ptr<Shape>& part) {
-  if (!part && take_path()) part = std::make_unique<Shape>();
+Shape* Survey::part_of(std::unique_ptr<Shape>& part, const Column* column) {
+  if (!part && take_path()) {
+    part = std::make_unique<Shape>();
+    part->column = column;
+  }
   return part.get();
+}
+
+const Column* Survey::column_of_member(const Shape& shape, std::string_view key) {
+  const bool is_struct = shape.column != nullptr && shape.column->type == ColumnType::structure;
+  if (checked_.empty() || !(is_struct || &shape == &root_)) return part_column(shape, ColumnType::map);
+
+  const Column* column = automatic_column_for(is_struct ? shape.column->fields : checked_, pointer_to(key));
+  if (column != nullptr && !column->handovers.empty()) may_have_misfits_ = true;  // it depends on the row
+  return column;
+}
+
+// `value` is `null` for an object or an array.
+void Survey::check_type(const Column& column, ValueKind kind, const JsonValue& value) {
+  if (may_have_misfits_ || !column.has_type_from(TypeSource::schema)) return;
+  const bool kind_decides = column.type != ColumnType::decimal && column.type != ColumnType::timestamp;
+  if (kind_decides && kinds_held_by(column).has(kind)) return;
+
+  StringArena arena;
+  may_have_misfits_ = !column.is_leaf() || value.is_null() || is_null(convert(value, column, arena, rules_));
 }
 
 bool Survey::take_path() {

@@ -1,6 +1,7 @@
 #include "lake/typed/tree_edits.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 #include "json/pointer.h"
@@ -10,13 +11,6 @@ namespace {
 
 bool has_same_type(const Column& one, const Column& other) {
   return type_name(one) == type_name(other) && one.unit == other.unit;
-}
-
-// Returns `column`, or what its lists and maps finally hold.
-template <class SomeColumn>
-SomeColumn& contents_of(SomeColumn& column) {
-  return column.type == ColumnType::list || column.type == ColumnType::map ? contents_of(column.fields.back())
-                                                                           : column;
 }
 
 bool changes_a_name(std::span<const Column> fields, std::span<const Column> former) {
@@ -35,9 +29,9 @@ void replace_renamed(std::vector<Column>& siblings, std::span<const Column> form
     const auto was = std::ranges::find(former, column.id, &Column::id);
     if (was == former.end()) continue;
 
-    Column& inner = contents_of(column);
+    Column& inner = innermost(column);
     if (&inner == &column || &inner == &column.fields.back()) {
-      replace_renamed(inner.fields, contents_of(*was).fields, tree, false);
+      replace_renamed(inner.fields, innermost(*was).fields, tree, false);
     } else if (changes_a_name(column.fields, was->fields)) {
       Column successor = column;
       while (promote_in(successor.fields, [](const Column&) { return true; }))
@@ -57,15 +51,18 @@ class OverrideWalk {
  public:
   explicit OverrideWalk(Columns& tree)
       : tree_(tree), ignored_(tree.overrides.ignored.begin(), tree.overrides.ignored.end()) {
-    for (const Column& type : tree.overrides.types) types_[type.pointer] = &type;
+    for (const Column& type : types_at_present_paths(tree)) types_[type.pointer] = type;
   }
 
   void remove_ignored(std::vector<Column>& fields, const std::string& path) {
     std::vector<int> removed;
-    const auto is_ignored = [&](const std::string& pointer) { return ignored_.contains(path + pointer); };
     for (Column& field : fields) {
       if (!field.inferred) continue;
-      std::erase_if(field.inferred->aliases, is_ignored);
+      // A key that the field has handed over names another field by now.
+      std::erase_if(field.inferred->aliases, [&](const std::string& alias) {
+        const auto gives_it = [&alias](const Handover& one) { return one.pointer == alias && !one.is_taker; };
+        return ignored_.contains(path + alias) && std::ranges::none_of(field.handovers, gives_it);
+      });
       if (!remains(field, path + field.pointer)) removed.push_back(field.id);
     }
     remove_chains(fields, std::move(removed));
@@ -101,7 +98,7 @@ class OverrideWalk {
   // struct are changed in place.
   std::optional<Column> with_declared_type(Column& column, const std::string& path) {
     if (const auto declared = types_.find(path); declared != types_.end()) {
-      const Column& type = *declared->second;
+      const Column& type = declared->second;
       if (has_same_type(column, type)) {
         if (!column.has_type_from(TypeSource::declaration)) refill_misfits(tree_);
         column.inferred->source = TypeSource::declaration;
@@ -112,6 +109,7 @@ class OverrideWalk {
       leaf.name = column.name;
       leaf.pointer = column.pointer;
       leaf.replaces = column.replaces;
+      leaf.handovers = column.handovers;
       leaf.inferred = column.inferred;
       leaf.inferred->source = TypeSource::declaration;
       leaf.inferred->needs_schema = false;
@@ -129,7 +127,7 @@ class OverrideWalk {
 
   Columns& tree_;
   const std::set<std::string, std::less<>> ignored_;
-  std::map<std::string, const Column*, std::less<>> types_;
+  std::map<std::string, Column, std::less<>> types_;
 };
 
 }  // namespace
@@ -171,6 +169,7 @@ ChainsByPointer chains_by_pointer(std::span<const Column> siblings) {
     if (column.replaces != 0 || column.is_text_sibling()) continue;
     if (!column.inferred) {
       chains.try_emplace(column.pointer, i);
+      for (const std::string& pointer : column.renamed_to) chains.try_emplace(pointer, i);
       continue;
     }
     chains[column.pointer] = i;
@@ -179,12 +178,24 @@ ChainsByPointer chains_by_pointer(std::span<const Column> siblings) {
   return chains;
 }
 
-// A schema may have renamed the field since its sibling was added.
+const Column* automatic_column_for(std::span<const Column> siblings, std::string_view pointer) {
+  for (const Column& column : std::views::reverse(siblings))
+    if (column.inferred && !column.is_text_sibling() &&
+        (column.pointer == pointer || std::ranges::contains(column.inferred->aliases, pointer)))
+      return &column;
+  return nullptr;
+}
+
+bool has_types_from_schemas(std::span<const Column> columns) {
+  return std::ranges::any_of(columns, [](const Column& column) {
+    return column.has_type_from(TypeSource::schema) || has_types_from_schemas(column.fields);
+  });
+}
+
 std::optional<std::size_t> text_sibling_of(std::span<const Column> siblings, const Column& field) {
   if (!field.inferred || field.is_text_sibling()) return std::nullopt;
   const auto found = std::ranges::find_if(siblings, [&field](const Column& sibling) {
-    return sibling.is_text_sibling() && (sibling.pointer == field.pointer ||
-                                         std::ranges::contains(field.inferred->aliases, sibling.pointer));
+    return sibling.is_text_sibling() && sibling.pointer == field.pointer;
   });
   return found != siblings.end() ? std::optional<std::size_t>(found - siblings.begin()) : std::nullopt;
 }
@@ -220,11 +231,11 @@ void add_successor(std::vector<Column>& siblings, std::size_t first, Column succ
   successor.pointer = last.pointer;
   successor.replaces = last.id;
   successor.renamed_to = last.renamed_to;
+  successor.handovers = last.handovers;
   if (successor.inferred && last.inferred) {
     successor.inferred->aliases = last.inferred->aliases;
     successor.inferred->tag = last.inferred->tag;
     successor.inferred->narrowest = last.inferred->narrowest;
-    successor.inferred->first_schema = last.inferred->first_schema;
   }
   siblings.push_back(std::move(successor));
 }
@@ -235,6 +246,25 @@ void add_text_sibling(Columns& tree, std::vector<Column>& siblings, std::size_t 
               .inferred = Inferred{.held = held, .is_text_sibling = true}};
   text.name = name_for(siblings[first].name, siblings, &siblings == &tree, suffix_for(text));
   give_new_ids(siblings.emplace_back(std::move(text)), tree);
+}
+
+void add_text_siblings(Columns& tree, std::vector<Column>& siblings,
+                       FunctionRef<bool(const Column&)> needs_one) {
+  for (std::size_t first = 0, end = siblings.size(); first < end; ++first) {
+    if (siblings[first].replaces != 0 || siblings[first].is_text_sibling()) continue;
+    Column& last = siblings[chain_end(siblings, first)];
+    if (!last.inferred) continue;
+
+    Column& inner = innermost(last);
+    add_text_siblings(tree, inner.fields, needs_one);
+    bool is_needed = needs_one(inner);
+    for (const Column* around = &last; around != &inner; around = &around->fields.back())
+      is_needed = is_needed || needs_one(*around);
+
+    const bool may_have_one = !inner.has_type_from(TypeSource::declaration) && last.pointer != kKeyPointer;
+    if (is_needed && may_have_one && !text_sibling_of(siblings, last))
+      add_text_sibling(tree, siblings, first, ValueKinds::of({ValueKind::text}));
+  }
 }
 
 void remove_chains(std::vector<Column>& siblings, std::vector<int> ids) {
@@ -268,7 +298,7 @@ bool promote_in(std::vector<Column>& fields, FunctionRef<bool(const Column&)> is
 void remove_leaves(std::vector<Column>& siblings, const std::set<int>& ids) {
   std::set<int> emptied;
   for (Column& column : siblings) {
-    Column& inner = contents_of(column);
+    Column& inner = innermost(column);
     std::vector<Column> fields = inner.fields;
     remove_leaves(fields, ids);
     if (inner.is_leaf() ? ids.contains(inner.id) : fields.empty()) emptied.insert(column.id);
@@ -288,6 +318,36 @@ void replace_instead_of_renaming(Columns& tree, const Columns& current) {
   if (tree.rules != TreeRules::v1) replace_renamed(tree, current, tree, true);
 }
 
+std::vector<Column> types_at_present_paths(const Columns& tree) {
+  std::vector<Column> types = tree.overrides.types;
+  if (types.empty() || tree.rules == TreeRules::v1) return types;
+
+  const std::vector<ColumnPath> paths = paths_of(tree);
+  const auto move = [&](Column& type, const std::string& from, const std::string& to) {
+    if (!(type.pointer + "/").starts_with(from + "/")) return;
+    const std::string present = to + type.pointer.substr(from.size());
+    const auto has_got_it = [&](const ColumnPath& path) {
+      return path.pointer == present && path.column->has_type_from(TypeSource::declaration) &&
+             has_same_type(*path.column, type);
+    };
+    if (std::ranges::any_of(paths, has_got_it) && !std::ranges::contains(types, present, &Column::pointer))
+      type.pointer = present;
+  };
+
+  for (const ColumnPath& path : paths) {
+    if (!path.column->inferred || path.column->inferred->aliases.empty()) continue;
+    const std::string around = path.pointer.substr(0, path.pointer.size() - path.column->pointer.size());
+    for (const std::string& alias : path.column->inferred->aliases)
+      for (Column& type : types) move(type, around + alias, path.pointer);
+  }
+  return types;
+}
+
+bool fits_once_promoted(Columns tree) {
+  if (!validate_columns(tree)) return false;
+  return !promote_in(tree, [](const Column&) { return true; }) || validate_columns(tree).has_value();
+}
+
 void apply_overrides(Columns& tree) {
   OverrideWalk walk(tree);
   if (!tree.overrides.ignored.empty()) walk.remove_ignored(tree, "");
@@ -297,8 +357,8 @@ void apply_overrides(Columns& tree) {
 
 bool is_same_tree(const Columns& one, const Columns& other) {
   const auto settings = [](const Columns& tree) {
-    return std::tie(tree.automatic, tree.fill_before, tree.refill_before, tree.rules, tree.released,
-                    tree.logical_types, tree.overrides);
+    return std::tie(tree.automatic, tree.fill_before, tree.refill_before, tree.purge_before,
+                    tree.omitted_keys, tree.rules, tree.released, tree.logical_types, tree.overrides);
   };
   return std::ranges::equal(one, other) && settings(one) == settings(other);
 }

@@ -27,6 +27,13 @@ std::string key_of(const Column& field);
 std::string name_for_key(std::string_view key, std::span<const Column> siblings, bool at_top,
                          TreeRules rules);
 
+// Returns `column`, or what its lists and maps finally hold.
+template <class SomeColumn>
+SomeColumn& innermost(SomeColumn& column) {
+  const bool repeats = column.type == ColumnType::list || column.type == ColumnType::map;
+  return repeats ? innermost(column.fields.back()) : column;
+}
+
 // Returns the position of the last column in the chain that goes through `siblings[index]`.
 std::size_t chain_end(std::span<const Column> siblings, std::size_t index);
 // Calls `visit(column)` for `siblings[first]` and each of its successors.
@@ -40,10 +47,14 @@ void each_in_chain(std::vector<Column>& siblings, std::size_t first, const Visit
     visit(sibling);
   }
 }
-// Returns the position of a chain's first column for each pointer and alias. If an automatic and a declared
-// column have the same pointer, it is that of the automatic one.
+// Returns the position of a chain's first column for each pointer, alias and new name. If an automatic and a
+// declared column have the same pointer, it is that of the automatic one.
 using ChainsByPointer = std::map<std::string, std::size_t, std::less<>>;
 ChainsByPointer chains_by_pointer(std::span<const Column> siblings);
+
+// Returns the last automatic column of `siblings` that has this pointer or alias, or null.
+const Column* automatic_column_for(std::span<const Column> siblings, std::string_view pointer);
+bool has_types_from_schemas(std::span<const Column> columns);
 
 // Returns the position of the text sibling of the automatic column `field`, if it has one.
 std::optional<std::size_t> text_sibling_of(std::span<const Column> siblings, const Column& field);
@@ -59,6 +70,10 @@ void give_new_ids(Column& column, Columns& tree);
 void add_successor(std::vector<Column>& siblings, std::size_t first, Column successor, bool at_top);
 // Adds a text sibling for the field at `first` in `siblings`, which are those of `tree` or of a struct in it.
 void add_text_sibling(Columns& tree, std::vector<Column>& siblings, std::size_t first, ValueKinds held);
+// Gives a text sibling to each automatic field that has none, if `needs_one` is true of its last successor or
+// of what the lists and maps of that hold.
+void add_text_siblings(Columns& tree, std::vector<Column>& siblings,
+                       FunctionRef<bool(const Column&)> needs_one);
 // Removes the columns with these ids, and their successors.
 void remove_chains(std::vector<Column>& siblings, std::vector<int> ids);
 
@@ -72,6 +87,14 @@ void remove_leaves(std::vector<Column>& siblings, const std::set<int>& ids);
 // So no name may change there, not even by a promotion. If `tree` has such a change since `current`, this
 // undoes it, and gives the field around those lists a successor that has the final names.
 void replace_instead_of_renaming(Columns& tree, const Columns& current);
+
+// Returns the declared types of `tree` with the paths that their columns have now. A schema may have renamed
+// a field since, and given its name to another.
+std::vector<Column> types_at_present_paths(const Columns& tree);
+
+// Returns whether `tree` is valid, and stays so when its successors take their places. One that never could
+// would hide a name for good.
+bool fits_once_promoted(Columns tree);
 
 // Makes the automatic columns of `tree` agree with its overrides.
 void apply_overrides(Columns& tree);

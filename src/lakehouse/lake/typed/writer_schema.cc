@@ -1,6 +1,7 @@
 #include "lake/writer_schema.h"
 
 #include <algorithm>
+#include <ranges>
 #include <set>
 
 #include "json/pointer.h"
@@ -43,6 +44,20 @@ std::optional<Column> common_type(const Column& have, const Column& wanted) {
   return precision <= kDecimalDigitsMax ? std::optional(schema_decimal(precision, scale)) : std::nullopt;
 }
 
+// Returns the handover by which `column` has taken or given `pointer`, or null.
+const Handover* handover_of(const Column& column, std::string_view pointer, bool is_taker) {
+  const auto found = std::ranges::find_if(column.handovers, [&](const Handover& one) {
+    return one.pointer == pointer && one.is_taker == is_taker;
+  });
+  return found != column.handovers.end() ? &*found : nullptr;
+}
+
+void add_handover(Column& column, Handover handover, bool is_taker) {
+  handover.is_taker = is_taker;
+  if (handover_of(column, handover.pointer, is_taker) == nullptr && column.handovers.size() < kHandoversMax)
+    column.handovers.push_back(std::move(handover));
+}
+
 class SchemaAdoption {
  public:
   struct Rules {
@@ -67,6 +82,7 @@ class SchemaAdoption {
     for (const Column& field : wanted) {
       if (field.pointer.size() > kPointerBytesMax) continue;
       auto first = find_by_pointer(fields, chains, field, own);
+      if (first && precedes_handover(fields[*first], field.pointer, own)) continue;  // its column is dropped
       if (!first) first = rename_former_field(fields, former_chains(field, chains, tags), field, own, depth);
       if (first) {
         adopt_field(fields, *first, field, depth);
@@ -74,8 +90,7 @@ class SchemaAdoption {
         first = fields.size();
         added->name =
             name_for_key(field.name.empty() ? key_of(field) : field.name, fields, depth == 1, tree_.rules);
-        if (chains.contains(field.pointer) && tree_.rules != TreeRules::v1)
-          added->inferred->first_schema = schema_id_;
+        link_handovers(fields, *added);
         give_new_ids(fields.emplace_back(*std::move(added)), tree_);
       } else {
         continue;
@@ -111,6 +126,34 @@ class SchemaAdoption {
     return former;
   }
 
+  bool is_done(const Handover* handover, const Pointers& own) const {
+    return handover != nullptr && handover->is_done(own.contains(handover->renamed_to), schema_id_);
+  }
+  // Returns whether this schema is from before `column` took `pointer`, or from after it gave that away.
+  bool precedes_handover(const Column& column, std::string_view pointer, const Pointers& own) const {
+    const Handover* taken = handover_of(column, pointer, true);
+    return taken != nullptr && !is_done(taken, own);
+  }
+  bool follows_handover(const Column& column, std::string_view pointer, const Pointers& own) const {
+    return is_done(handover_of(column, pointer, false), own);
+  }
+
+  // Gives a new column its side of the handovers that its siblings know of. That of a renamed field is new if
+  // it has been ignored for a while.
+  static void link_handovers(std::span<const Column> siblings, Column& added) {
+    for (const Column& sibling : siblings) {
+      for (const Handover& handover : sibling.handovers) {
+        if (!handover.is_taker && handover.pointer == added.pointer) add_handover(added, handover, true);
+        if (!handover.is_taker || handover.renamed_to != added.pointer) continue;
+
+        add_handover(added, handover, false);
+        std::vector<std::string>& aliases = added.inferred->aliases;
+        if (!std::ranges::contains(aliases, handover.pointer) && aliases.size() < kAliasesMax)
+          aliases.push_back(handover.pointer);
+      }
+    }
+  }
+
   // If a schema has a field's former name again beside its new one, the former name is another field now. The
   // alias stays for the rows of earlier schemas. The first rules cannot tell those apart, and move their
   // values.
@@ -118,13 +161,31 @@ class SchemaAdoption {
                                              const Column& wanted, const Pointers& own) {
     const auto found = chains.find(wanted.pointer);
     if (found == chains.end()) return std::nullopt;
+
+    if (precedes_handover(fields[found->second], wanted.pointer, own) ||
+        follows_handover(fields[found->second], wanted.pointer, own)) {
+      const auto owner = std::ranges::find_if(fields, [&](const Column& one) {
+        return one.replaces == 0 &&
+               std::ranges::contains(one.handovers, wanted.pointer, &Handover::pointer) &&
+               !precedes_handover(one, wanted.pointer, own) && !follows_handover(one, wanted.pointer, own);
+      });
+      if (owner != fields.end()) return owner - fields.begin();
+      if (follows_handover(fields[found->second], wanted.pointer, own)) return std::nullopt;
+      return found->second;
+    }
+
     const std::string& pointer = fields[found->second].pointer;
     const std::string& tag = wanted.inferred->tag;
     const auto& known = fields[found->second].inferred;
     const bool has_other_tag =
         tree_.rules != TreeRules::v1 && known && !tag.empty() && !known->tag.empty() && known->tag != tag;
-    if (pointer == wanted.pointer || !(own.contains(pointer) || has_other_tag)) return found->second;
-    if (tree_.rules != TreeRules::v1) return std::nullopt;
+    if (!known || pointer == wanted.pointer || !(own.contains(pointer) || has_other_tag))
+      return found->second;
+    if (tree_.rules != TreeRules::v1) {
+      const Handover handover{wanted.pointer, pointer, schema_id_};
+      each_in_chain(fields, found->second, [&](Column& column) { add_handover(column, handover, false); });
+      return std::nullopt;
+    }
 
     each_in_chain(fields, found->second, [&](Column& column) {
       if (column.inferred) std::erase(column.inferred->aliases, wanted.pointer);
@@ -140,7 +201,9 @@ class SchemaAdoption {
     const auto is_own = [&own](const std::string& pointer) { return own.contains(pointer); };
     for (const std::size_t first : candidates) {
       const Column& column = fields[first];
-      if (!column.inferred) continue;
+      // The alias of a field that was renamed before `column` took its key does not mean `column`.
+      const Handover* taken = handover_of(column, column.pointer, true);
+      if (!column.inferred || (taken != nullptr && taken->renamed_to == wanted.pointer)) continue;
       const bool is_named = (!names.tag.empty() && column.inferred->tag == names.tag) ||
                             std::ranges::count(names.aliases, column.pointer) > 0;
       if (!is_named || is_own(column.pointer) || std::ranges::any_of(column.inferred->aliases, is_own))
@@ -152,9 +215,14 @@ class SchemaAdoption {
                                                              : last.type == wanted.type);
       if (!last.inferred || !holds || !add_alias(fields, first, std::string(column.pointer))) continue;
 
+      const auto text = text_sibling_of(fields, column);
       fields[first].name.clear();
       fields[first].name = name_for_key(key_of(wanted), fields, depth == 1, tree_.rules);
       each_in_chain(fields, first, [&](Column& one) { one.pointer = wanted.pointer; });
+      if (text) {
+        fields[*text].pointer = wanted.pointer;
+        fields[*text].name = name_for(fields[first].name, fields, depth == 1, suffix_for(fields[*text]));
+      }
       return first;
     }
     return std::nullopt;
@@ -216,7 +284,10 @@ class SchemaAdoption {
   }
 
   std::optional<Column> adopt_leaf(Column& have, const Column& wanted) {
-    const auto type = common_type(have, wanted);
+    auto type = common_type(have, wanted);
+    // The JSON of other types has strings too, such as "1234" for a decimal, which would pass for base64.
+    if (!type && have.inferred->needs_schema)
+      type = schema_leaf(wanted.type == ColumnType::json ? ColumnType::json : ColumnType::string);
     if (!type || type_name(*type) == type_name(have)) return std::nullopt;
 
     Column wider = have;
@@ -289,19 +360,30 @@ std::pair<const Column*, std::string> resolve_in(const Column& schema, const std
   return {at, present};
 }
 
-void follow_in(Column& column, const Column& around) {
+// Notes which of the `known` pointers of a declared column the schema has for another field than `present`.
+void note_given_keys(Column& column, std::span<const std::string> known, const std::string& present,
+                     const Column& around, int schema_id) {
+  if (present.size() > kPointerBytesMax) return;
+  for (const std::string& pointer : known)
+    if (pointer != present && resolve_in(around, pointer).second == pointer)
+      add_handover(column, {pointer, present, schema_id}, false);
+}
+
+void follow_in(Column& column, const Column& around, int schema_id) {
   std::vector<std::string> known = column.renamed_to;
   known.insert(known.begin(), column.pointer);
 
-  for (const std::string& pointer : known) {
+  for (const std::string& pointer : std::views::reverse(known)) {
     const auto [field, present] = resolve_in(around, pointer);
-    if (field == nullptr) continue;
+    const Handover* given = handover_of(column, pointer, false);
+    if (field == nullptr || (given != nullptr && given->is_done(false, schema_id))) continue;
     const bool has_room = column.renamed_to.size() < kAliasesMax && present.size() <= kPointerBytesMax;
     if (has_room && !std::ranges::contains(known, present)) column.renamed_to.push_back(present);
+    note_given_keys(column, known, present, around, schema_id);
 
     if (column.type != field->type) return;
     for (Column& part : column.fields)
-      follow_in(part, column.type == ColumnType::structure ? *field : field->fields.back());
+      follow_in(part, column.type == ColumnType::structure ? *field : field->fields.back(), schema_id);
     return;
   }
 }
@@ -384,7 +466,7 @@ void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left,
 void follow_renames(Columns& tree, const Column& schema) {
   if (tree.rules == TreeRules::v1) return;
   for (Column& column : tree)
-    if (!column.inferred) follow_in(column, schema);
+    if (!column.inferred) follow_in(column, schema, schema.id);
 }
 
 void adopt_announced(Columns& tree, const Column& payload, std::size_t leaves_max, Successors successors) {

@@ -6,6 +6,7 @@ namespace queen::sink {
 
 OutdatedFiles::OutdatedFiles(const lake::Columns& tree, Requested requested)
     : unfilled_(lake::unfilled_revisions(tree)) {
+  if (requested == Requested::yes) add_erased_names(tree);
   for (const auto& [id, before] : lake::refills_of(tree))
     refill_before_[id] = std::max(refill_before_[id], before);
 

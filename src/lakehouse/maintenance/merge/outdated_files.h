@@ -14,9 +14,12 @@ class OutdatedFiles {
  public:
   // A file whose rows have values without a column may gain from a newer field, or may not. So it counts only
   // if an operator has asked for compaction; otherwise each new field would rewrite it. A request also takes
-  // every file of an earlier revision that has misfits.
+  // every file of an earlier revision that has misfits, or erased names.
   enum class Requested : bool { no, yes };
   OutdatedFiles(const lake::Columns& tree, Requested requested);
+
+  // Also takes the files whose footers may have names that an erasure has dropped from `tree`.
+  void add_erased_names(const lake::Columns& tree) { unfilled_.push_back({.before = tree.purge_before}); }
 
   // A file that is rewritten with the tree is no longer outdated.
   bool contains(const LiveFile& file) const;

@@ -54,8 +54,6 @@ Task<JobResult<void>> CommitSequence::choose_parquet_format(const WindowPlan& pl
                                                   decoder_ ? &*decoder_ : nullptr, schema_bytes);
     if (!inferred) co_return std::move(inferred.error());
     format.columns = std::move(*inferred);
-  } else {
-    context_.fields_with_values.reset();
   }
 
   auto whole = co_await keep_columns_whole(context_, pointer_, plan, *declared, format.columns,
@@ -64,7 +62,7 @@ Task<JobResult<void>> CommitSequence::choose_parquet_format(const WindowPlan& pl
   format.columns = std::move(*whole);
   context_.columns_deadline_us.reset();
   format.identity_columns = context_.sink.calls.reads_beyond_retention(context_.queue);
-  co_return {};
+  co_return co_await note_fields_with_values(context_, plan, format.columns, decoder_ ? &*decoder_ : nullptr);
 }
 
 Task<JobResult<void>> CommitSequence::write_intent(IntentAction action) {

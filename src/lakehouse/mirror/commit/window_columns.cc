@@ -5,6 +5,8 @@
 #include "base/strings.h"
 #include "crypto/envelope.h"
 #include "lake/inference.h"
+#include "lake/omitted_keys.h"
+#include "lake/schema_misfits.h"
 #include "sink_format/columns_row.h"
 #include "sink_runtime/bucket/bucket_calls.h"
 #include "sink_runtime/bucket/stored_window.h"
@@ -76,24 +78,22 @@ Task<WindowColumns> infer_window_columns(QueueContext& context, Lease& lease, co
   const std::vector<std::string> announcements = context.sink.calls.announced_types(context.queue);
   const lake::TreeRules rules = context.sink.calls.upgrade_complete() ? lake::TreeRules::v2 : declared.rules;
   const std::uint64_t older_rows = context.row.table ? context.row.table->rows : 0;
-  std::set<int> present;
   const auto infer = [&] {
-    lake::Survey survey = survey_of(plan, decoder, announcements, rules);
+    lake::Survey survey = survey_of(plan, decoder, announcements, rules, declared);
     survey.skip_rows(older_rows);
-    lake::Columns next =
-        declared.automatic ? lake::infer_columns(declared, survey) : lake::follow_schemas(declared, survey);
-    lake::each_column(lake::without_absent_fields(next, survey),
-                      [&](const lake::Column& one) { present.insert(one.id); });
-    return Result<lake::Columns>(std::move(next));
+    if (!declared.automatic) return Result<lake::Columns>(lake::follow_schemas(declared, survey));
+
+    const auto convert = [&](lake::Extractor& extractor) { convert_on_trial(plan, decoder, extractor); };
+    return Result<lake::Columns>(
+        lake::with_room_for_misfits(declared, lake::infer_columns(declared, survey), survey, convert));
   };
   auto inferred = co_await on_builder(context.sink, infer);
   if (!inferred) co_return std::unexpected(RunStop{QueueState::failed, inferred.error().what});
-  if (context.fields_with_values) context.fields_with_values->merge(present);
   if (inferred->revision == declared.revision) co_return *std::move(inferred);
 
   if (schema_bytes() > kKeptSchemaBytesMax) {
     warn_about_columns(context, wait_for_snapshots("new columns", kKeptSchemaBytesMax));
-    co_return declared;
+    co_return lake::with_any_key_omitted(declared);
   }
 
   const RowValue tree_bytes = co_await read_row_value(context, lease, std::string(kTreeBytesKey));
@@ -103,7 +103,7 @@ Task<WindowColumns> infer_window_columns(QueueContext& context, Lease& lease, co
                        fmt::format("new columns wait, because those of the tenant's tables take more than "
                                    "{} MiB; drop columns, or the tables of deleted queues",
                                    kTenantTreeBytesMax / std::int64_t{kMiB}));
-    co_return declared;
+    co_return lake::with_any_key_omitted(declared);
   }
   co_return *std::move(inferred);
 }
@@ -142,6 +142,16 @@ Task<WindowColumns> keep_columns_whole(QueueContext& context, const Committed& p
   if (const Status valid = lake::validate_columns(marked); !valid)
     co_return std::unexpected(RunStop{QueueState::failed, valid.error().what});
   co_return marked;
+}
+
+Task<JobResult<void>> note_fields_with_values(QueueContext& context, const WindowPlan& plan,
+                                              const lake::Columns& columns, const ValueDecoder* decoder) {
+  if (!context.fields_with_values || columns.empty()) co_return {};
+  const auto find = [&] { return Result<std::set<int>>(columns_with_values(plan, decoder, columns)); };
+  auto found = co_await on_builder(context.sink, find);
+  if (!found) co_return std::unexpected(RunStop{QueueState::failed, found.error().what});
+  if (context.fields_with_values) context.fields_with_values->merge(*found);
+  co_return {};
 }
 
 Task<JobResult<std::string>> read_tree_row(QueueContext& context, Lease& lease, int revision,

@@ -46,6 +46,10 @@ Task<WindowColumns> keep_columns_whole(QueueContext& context, const Committed& p
                                        const WindowPlan& plan, const lake::Columns& declared,
                                        lake::Columns columns, const ValueDecoder* decoder);
 
+// While an erasure looks for columns without a value, tells it those for which the window has one.
+Task<JobResult<void>> note_fields_with_values(QueueContext& context, const WindowPlan& plan,
+                                              const lake::Columns& columns, const ValueDecoder* decoder);
+
 // Returns the JSON of a tree, which is empty if its row is missing. If the row is sealed with a key that has
 // been retired, the tree of `pointer`, if given, is read from its manifest. A row of that tree which is not
 // sealed as it would be now is written again.

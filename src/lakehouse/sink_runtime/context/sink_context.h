@@ -174,6 +174,7 @@ struct MaintenanceSchedule {
   // A hash of the table's columns and options. If it changes, old files are considered for merging again.
   std::uint32_t columns_hash = 0;
   int filled_revision = 0;  // the last revision of the columns for which no file was found to be out of date
+  int purged_before = 0;    // the last Columns::purge_before that has left nothing to do
   std::uint64_t files_checked = 0;
   std::int64_t surveyed_request = 0;  // the last request for compaction for which the files were surveyed
   // Monotonic time since which the copying task has been unable to fetch some schemas from a schema registry
@@ -237,8 +238,8 @@ struct QueueContext {
   std::uint64_t glue_k = 0;
   // Monotonic time at which the next window stops waiting for successors; unset until it has begun to.
   std::optional<std::int64_t> columns_deadline_us;
-  // The ids of the columns in which windows may have had a value since the last pass of maintenance began.
-  // Unset if that is unknown.
+  // The ids of the columns in which windows have had a value since the last pass of maintenance began. Set
+  // only while that pass may end an erasure.
   std::optional<std::set<int>> fields_with_values;
   bool maintenance_wanted = false;  // makes the next maintenance of the table start at once
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
