@@ -127,7 +127,7 @@ Result<Bytes> encode_manifest(const TableMetadata& table, std::uint64_t snapshot
                               Partitioning partitioning, const std::vector<DataFile>& files) {
   JsonObject header;
   header.text("avro.schema", entry_schema(partitioning)).text("format-version", "2").text("content", "data");
-  header.text("schema", encode_schema(table.fields, table.schema_id()))
+  header.text("schema", table.schema_json(table.schema_id()))
       .text("schema-id", std::to_string(table.schema_id()));
   header.text("partition-spec", encode_partition_fields(partitioning));
   header.text("partition-spec-id", std::to_string(static_cast<int>(partitioning)));

@@ -45,10 +45,10 @@ std::vector<lake::Column> columns_of_schema(const Fields& fields, std::size_t sc
 
 void write_type(JsonWriter& json, const lake::Column& column);
 
-void write_fields(JsonWriter& json, std::span<const lake::Column> fields) {
+void write_fields(JsonWriter& json, std::span<const lake::Column> fields, int first_optional_id = 0) {
   for (const lake::Column& field : fields) {
     json.open('{').name("id").number(field.id).name("name").text(field.name);
-    write_type(json.name("required").boolean(field.id < lake::kPayloadFieldId).name("type"), field);
+    write_type(json.name("required").boolean(field.id < first_optional_id).name("type"), field);
     json.close('}');
   }
 }
@@ -167,7 +167,7 @@ std::string encode_schema(const Fields& fields, std::size_t schema_id) {
   std::string out;
   JsonWriter json(out);
   json.open('{').name("type").text("struct").name("schema-id").number(schema_id);
-  write_fields(json.name("fields").open('['), columns_of_schema(fields, schema_id));
+  write_fields(json.name("fields").open('['), columns_of_schema(fields, schema_id), lake::kPayloadFieldId);
   if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersField);
   json.close(']').close('}');
   return out;
@@ -178,6 +178,26 @@ std::string encode_name_mapping(const Fields& fields, std::size_t schema_id) {
   JsonWriter json(out);
   write_mapping(json.open('['), columns_of_schema(fields, schema_id));
   if (schema_id % kRevisionSchemaId >= kMessageSchemaId) json.raw(kHeadersMapping);
+  json.close(']');
+  return out;
+}
+
+std::string encode_schema(const PlainSchema& schema) {
+  std::vector<lake::Column> fields;
+  std::ranges::transform(schema.columns, std::back_inserter(fields), field_of);
+
+  std::string out;
+  JsonWriter json(out);
+  json.open('{').name("type").text("struct").name("schema-id").number(schema.id);
+  write_fields(json.name("fields").open('['), fields);
+  json.close(']').close('}');
+  return out;
+}
+
+std::string encode_name_mapping(const PlainSchema& schema) {
+  std::string out;
+  JsonWriter json(out);
+  write_mapping(json.open('['), schema.columns);
   json.close(']');
   return out;
 }

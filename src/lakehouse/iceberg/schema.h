@@ -32,6 +32,15 @@ std::string encode_schema(const Fields& fields, std::size_t schema_id);
 // The name mapping, by which readers find the columns of data files without field ids.
 std::string encode_name_mapping(const Fields& fields, std::size_t schema_id);
 
+// The only schema of a table that has none of the columns of a queue's table, unless it lists them itself.
+struct PlainSchema {
+  std::size_t id = 0;
+  std::vector<lake::Column> columns;  // all optional
+  bool operator==(const PlainSchema&) const = default;
+};
+std::string encode_schema(const PlainSchema& schema);
+std::string encode_name_mapping(const PlainSchema& schema);
+
 // The transform of `ts` by which files are partitioned, from coarsest to finest. The value is the spec id.
 enum class Partitioning : std::uint8_t { none = 0, day = 1, hour = 2 };
 inline constexpr Partitioning kPartitionings[] = {Partitioning::none, Partitioning::day, Partitioning::hour};

@@ -65,12 +65,15 @@ std::set<std::size_t> kept_schema_ids(const TableMetadata& metadata) {
 }
 
 void write_schemas(JsonWriter& json, const TableMetadata& metadata) {
-  json.name("last-column-id")
-      .number(std::max(metadata.fields.last_field_id(),
-                       metadata.message_columns ? lake::kHeaderValueFieldId : 0));
+  int last_id =
+      std::max(metadata.fields.last_field_id(), metadata.message_columns ? lake::kHeaderValueFieldId : 0);
+  if (metadata.plain_schema)
+    lake::each_column(metadata.plain_schema->columns,
+                      [&last_id](const lake::Column& column) { last_id = std::max(last_id, column.id); });
+
+  json.name("last-column-id").number(last_id);
   json.name("current-schema-id").number(metadata.schema_id()).name("schemas").open('[');
-  for (const std::size_t id : kept_schema_ids(metadata))
-    json.raw(encode_schema(*metadata.fields_for(id), id));
+  for (const std::size_t id : kept_schema_ids(metadata)) json.raw(metadata.schema_json(id));
   json.close(']');
 }
 
@@ -217,7 +220,7 @@ const Fields* TableMetadata::fields_for(std::size_t schema) const {
 
 std::size_t TableMetadata::schema_bytes() const {
   std::size_t bytes = 0;
-  for (const std::size_t id : kept_schema_ids(*this)) bytes += encode_schema(*fields_for(id), id).size();
+  for (const std::size_t id : kept_schema_ids(*this)) bytes += schema_json(id).size();
   return bytes;
 }
 
@@ -232,7 +235,9 @@ std::string encode(const TableMetadata& metadata) {
   write_specs(json, metadata);
   json.name("default-sort-order-id").number(0).name("sort-orders").raw(R"([{"order-id":0,"fields":[]}])");
   json.name("properties").open('{');
-  json.name("schema.name-mapping.default").text(encode_name_mapping(metadata.fields, metadata.schema_id()));
+  json.name("schema.name-mapping.default")
+      .text(metadata.plain_schema ? encode_name_mapping(*metadata.plain_schema)
+                                  : encode_name_mapping(metadata.fields, metadata.schema_id()));
   json.name("queen.windows-omitted").digits(metadata.windows_omitted).close('}');
   write_snapshots(json, metadata.snapshots);
   json.name("metadata-log").raw("[]").close('}');

@@ -51,9 +51,18 @@ struct TableMetadata {
 
   std::map<std::size_t, Fields> earlier_fields = {};  // the other revisions that snapshots have
 
+  // Takes the place of `fields` in a table with one snapshot. parse_table_metadata() cannot read such a
+  // table.
+  std::optional<PlainSchema> plain_schema = {};
+
   // The longest list of typed columns in the revision of a schema; null if that revision is unknown.
   const Fields* fields_for(std::size_t schema) const;
-  std::size_t schema_id() const { return schema_id_of(fields, message_columns); }
+  std::size_t schema_id() const {
+    return plain_schema ? plain_schema->id : schema_id_of(fields, message_columns);
+  }
+  std::string schema_json(std::size_t schema) const {
+    return plain_schema ? encode_schema(*plain_schema) : encode_schema(*fields_for(schema), schema);
+  }
   // The size of the schemas that the snapshots refer to, as every commit writes them.
   std::size_t schema_bytes() const;
   bool operator==(const TableMetadata&) const = default;

@@ -30,8 +30,11 @@ queen_add_module(lake
   parquet/footer.cc
   parquet/footer_size.cc
   parquet/headers.cc
+  parquet/plain_reader.cc
+  parquet/plain_writer.cc
   parquet/reader.cc
   parquet/schema.cc
+  parquet/splice.cc
   parquet/statistics.cc
   parquet/writer.cc)
 target_link_libraries(queen_lake

@@ -131,4 +131,12 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
       parquet::schema::GroupNode::Make("queen_record", Repetition::REQUIRED, fields));
 }
 
+std::shared_ptr<parquet::schema::GroupNode> make_plain_schema(std::span<const Column> columns) {
+  parquet::schema::NodeVector fields;
+  for (const Column& column : columns)
+    fields.push_back(node_of(column, column.id, parquet::Repetition::OPTIONAL));
+  return std::static_pointer_cast<parquet::schema::GroupNode>(
+      parquet::schema::GroupNode::Make("queen_row", parquet::Repetition::REQUIRED, fields));
+}
+
 }  // namespace queen::lake

@@ -21,4 +21,7 @@ std::shared_ptr<parquet::schema::GroupNode> make_schema(const Columns& columns,
                                                         MessageColumns message_columns,
                                                         IdentityColumns identity_columns);
 
+// The schema of a file of plain_file.h.
+std::shared_ptr<parquet::schema::GroupNode> make_plain_schema(std::span<const Column> columns);
+
 }  // namespace queen::lake

@@ -13,6 +13,7 @@
 #include "base/text.h"
 #include "lake/parquet/exceptions.h"
 #include "lake/parquet/footer.h"
+#include "lake/parquet/statistics.h"
 #include "lake/typed/decimal.h"
 
 namespace queen::lake {
@@ -68,6 +69,8 @@ std::optional<Bytes> outermost(const std::vector<std::optional<DecodedBound>>& b
   return (*std::ranges::min_element(bounds, order, [](const auto& bound) { return bound->order; }))->iceberg;
 }
 
+}  // namespace
+
 Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata, int index) {
   const parquet::ColumnDescriptor& column = *metadata.schema()->Column(index);
   ColumnStatistics out;
@@ -95,6 +98,8 @@ Result<ColumnStatistics> column_statistics(const parquet::FileMetaData& metadata
     return Error{Errc::corrupt, fmt::format("Parquet footer: column {} has no bounds", column.name())};
   return out;
 }
+
+namespace {
 
 // Returns the ids of the leaves whose statistics a manifest does not get, because a wide tree would
 // make it large: all inferred ones but the shallowest, and JSON text, whose bounds help no query.

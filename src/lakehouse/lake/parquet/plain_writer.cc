@@ -1,0 +1,168 @@
+#include <arrow/memory_pool.h>
+#include <parquet/exception.h>
+
+#include "lake/parquet/exceptions.h"
+#include "lake/parquet/plain_leaves.h"
+#include "lake/parquet/schema.h"
+
+namespace queen::lake {
+namespace {
+
+template <class T>
+T value_or_throw(arrow::Result<T> result) {
+  if (!result.ok()) throw parquet::ParquetStatusException(result.status());
+  return std::move(result).ValueUnsafe();
+}
+
+// These files are written again and again, so the encodings are those that are quick in both directions. A
+// dictionary is given up early, because only one of few values makes a query faster.
+std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& plain,
+                                                            const parquet::SchemaDescriptor& schema) {
+  // Each leaf has an open page.
+  constexpr std::int64_t kOpenPagesBytes = 16 << 20, kPageBytesMin = 16 << 10, kPlainPageBytesMax = 512 << 10;
+  constexpr std::int64_t kPlainPageRowsMax = 65'536;
+  const std::int64_t page_bytes =
+      std::clamp(kOpenPagesBytes / schema.num_columns(), kPageBytesMin, kPlainPageBytesMax);
+
+  parquet::WriterProperties::Builder builder;
+  builder.memory_pool(arrow::system_memory_pool())
+      ->created_by("queen")
+      ->version(parquet::ParquetVersion::PARQUET_2_6)
+      ->data_page_version(parquet::ParquetDataPageVersion::V1)
+      ->compression(plain.codec == Codec::zstd ? parquet::Compression::ZSTD : parquet::Compression::SNAPPY)
+      ->write_batch_size(kPlainBatchCells)
+      ->max_rows_per_page(kPlainPageRowsMax)
+      ->data_pagesize(page_bytes)
+      ->dictionary_pagesize_limit(page_bytes / 4)
+      ->max_statistics_size(kBoundBytesMax)
+      ->set_size_statistics_level(parquet::SizeStatisticsLevel::None)
+      ->disable_write_page_index();
+  if (plain.codec == Codec::zstd) builder.compression_level(1);
+
+  for (int i = 0; i < schema.num_columns(); ++i) {
+    const parquet::ColumnDescriptor& column = *schema.Column(i);
+    const parquet::Type::type type = column.physical_type();
+    if (column.schema_node()->field_id() == plain.sorted_by) {
+      builder.disable_dictionary(column.path())->encoding(column.path(), parquet::Encoding::DELTA_BYTE_ARRAY);
+      builder.disable_statistics(column.path());
+    } else if (type == parquet::Type::INT32 || type == parquet::Type::INT64) {
+      builder.disable_dictionary(column.path());
+      builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);
+    } else if (type == parquet::Type::FLOAT || type == parquet::Type::DOUBLE) {
+      // Parquet's bounds leave NaN out, but DuckDB and Spark sort it above all numbers, and would skip its
+      // row.
+      builder.disable_statistics(column.path());
+    }
+  }
+  return builder.build();
+}
+
+class LeafWriter {
+ public:
+  virtual ~LeafWriter() = default;
+  // The bytes of the cell must stay until flush().
+  virtual void add(const LeafCell& cell, const Cell& value) = 0;
+  virtual void flush() = 0;
+};
+
+template <class Type>
+class TypedLeafWriter final : public LeafWriter {
+ public:
+  explicit TypedLeafWriter(parquet::ColumnWriter& writer)
+      : writer_(writer), is_repeated_(writer.descr()->max_repetition_level() > 0) {}
+
+  void add(const LeafCell& cell, const Cell& value) override {
+    batch_.definitions.push_back(cell.definition);
+    if (is_repeated_) batch_.repetitions.push_back(cell.repetition);
+    if (is_null(value)) return;
+
+    using Value = Type::c_type;
+    if constexpr (std::is_same_v<Value, parquet::FLBA>) {
+      batch_.values.emplace_back(reinterpret_cast<const std::uint8_t*>(std::get<BytesView>(value).data()));
+    } else {
+      batch_.values.emplace_back(std::get<std::conditional_t<kBorrowsBytes<Value>, BytesView, Value>>(value));
+    }
+  }
+  void flush() override { batch_.write_to(writer_); }
+
+ private:
+  parquet::ColumnWriter& writer_;
+  const bool is_repeated_;
+  LeafBatch<Type> batch_;
+};
+
+class BufferedPlainWriter final : public PlainWriter {
+ public:
+  explicit BufferedPlainWriter(const PlainSchema& schema)
+      : output_(schema), group_(*output_.file->AppendBufferedRowGroup()) {
+    for (int i = 0; i < group_.num_columns(); ++i)
+      leaves_.push_back(
+          make_leaf<TypedLeafWriter, LeafWriter>(*group_.column(i)->descr(), *group_.column(i)));
+  }
+
+  Status add(std::span<const LeafCell> row) override {
+    constexpr std::size_t kPendingBytesMax = 512 << 10;
+    return catch_parquet(Errc::unavailable, [&] {
+      for (const LeafCell& cell : row) {
+        const auto* bytes = std::get_if<BytesView>(&cell.value);
+        leaves_[cell.leaf]->add(cell, bytes != nullptr ? Cell(copy_into(strings_, *bytes)) : cell.value);
+        pending_bytes_ += sizeof(std::int64_t) + (bytes != nullptr ? bytes->size() : 0);
+      }
+
+      ++rows_;
+      if (pending_bytes_ >= kPendingBytesMax) flush();
+      return Status();
+    });
+  }
+
+  std::uint64_t rows() const override { return rows_; }
+  std::uint64_t stored_bytes() const override { return stored_bytes_; }
+
+  Result<Bytes> finish() override {
+    return catch_parquet(Errc::unavailable, [&] {
+      flush();
+      return Result<Bytes>(output_.finish());
+    });
+  }
+
+ private:
+  void flush() {
+    for (const auto& leaf : leaves_) leaf->flush();
+    strings_.release();
+    pending_bytes_ = 0;
+    stored_bytes_ =
+        static_cast<std::uint64_t>(group_.total_compressed_bytes() + group_.total_compressed_bytes_written());
+  }
+
+  PlainOutput output_;
+  parquet::RowGroupWriter& group_;
+  std::vector<std::unique_ptr<LeafWriter>> leaves_;
+  std::pmr::monotonic_buffer_resource strings_;
+  std::size_t pending_bytes_ = 0;
+  std::uint64_t rows_ = 0, stored_bytes_ = 0;
+};
+
+}  // namespace
+
+PlainOutput::PlainOutput(const PlainSchema& schema) {
+  constexpr std::int64_t kFirstCapacity = 4096;
+  stream = value_or_throw(arrow::io::BufferOutputStream::Create(kFirstCapacity, arrow::system_memory_pool()));
+
+  const auto root = make_plain_schema(schema.columns);
+  parquet::SchemaDescriptor descriptor;
+  descriptor.Init(root);
+  file = parquet::ParquetFileWriter::Open(stream, root, plain_properties(schema, descriptor));
+}
+
+Bytes PlainOutput::finish() const {
+  file->Close();
+  return value_or_throw(stream->Finish())->ToString();
+}
+
+Result<std::unique_ptr<PlainWriter>> PlainWriter::open(const PlainSchema& schema) {
+  return catch_parquet(Errc::unavailable, [&] {
+    return Result<std::unique_ptr<PlainWriter>>(std::make_unique<BufferedPlainWriter>(schema));
+  });
+}
+
+}  // namespace queen::lake

@@ -1,0 +1,82 @@
+// Parquet files with one row group and any tree of optional columns, for tables whose rows are not messages.
+//
+// A PlainWriter makes one from rows of cells, and a PlainReader gives those rows back. A Splice makes one
+// from runs of the rows of others. It works on one leaf at a time and never looks at a row as a whole, so it
+// is the fast way to replace a few rows of a large file.
+//
+// Readers are not hardened: check a file's hash first. Each class has a single caller, and must be discarded
+// after an error. Errors: corrupt, unavailable (out of memory).
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "base/result.h"
+#include "lake/record_writer.h"
+#include "lake/statistics.h"
+#include "lake/typed/cell.h"
+
+namespace queen::lake {
+
+struct PlainSchema {
+  std::vector<Column> columns;  // with their field ids
+  // The id of a binary column whose values ascend, and which no query reads.
+  int sorted_by = 0;
+  Codec codec = Codec::zstd;
+};
+
+class PlainWriter {
+ public:
+  static Result<std::unique_ptr<PlainWriter>> open(const PlainSchema& schema);
+  virtual ~PlainWriter() = default;
+
+  // `row` has at least one cell for each leaf, as Extractor gives them. It is copied.
+  virtual Status add(std::span<const LeafCell> row) = 0;
+  virtual std::uint64_t rows() const = 0;
+  // The size of the pages that are complete.
+  virtual std::uint64_t stored_bytes() const = 0;
+  virtual Result<Bytes> finish() = 0;
+};
+
+class PlainReader {
+ public:
+  // Reads `columns`, which are top-level columns of `file`, and numbers their leaves from 0. One that the
+  // file lacks is NULL. `file` must outlive the reader.
+  static Result<std::unique_ptr<PlainReader>> open(BytesView file, std::span<const Column> columns);
+  virtual ~PlainReader() = default;
+
+  virtual std::uint64_t rows() const = 0;
+  // Replaces `row` with the cells of the row `index`, leaf by leaf. They are valid until the next call, whose
+  // index must be higher.
+  virtual Status read(std::uint64_t index, std::vector<LeafCell>& row) = 0;
+};
+
+// Consecutive rows of one input.
+struct RowRun {
+  std::uint32_t input = 0;
+  std::uint64_t first = 0, rows = 0;
+};
+
+class Splice {
+ public:
+  // `inputs` have exactly this schema, and must outlive the splice. The runs of each input ascend.
+  static Result<std::unique_ptr<Splice>> open(const PlainSchema& schema, std::span<const BytesView> inputs,
+                                              std::vector<RowRun> runs);
+  virtual ~Splice() = default;
+
+  // Copies about `bytes` of values. Returns whether the file is complete.
+  virtual Result<bool> step(std::uint64_t bytes) = 0;
+  virtual Result<Bytes> finish() = 0;
+};
+
+struct PlainSummary {
+  std::uint64_t rows = 0;
+  // Of the first leaves of `listed` that are in no list or map, by ascending field id.
+  std::vector<ColumnStatistics> columns = {};
+  bool has_misfits = false;  // in a column `_misfits`
+};
+Result<PlainSummary> summarize_plain_file(BytesView file, std::span<const Column> listed);
+
+}  // namespace queen::lake
