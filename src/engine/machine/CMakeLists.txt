@@ -34,6 +34,7 @@ queen_add_module(machine
   model/compaction.cc
   model/control_entry.cc
   model/decimal.cc
+  model/checked_tables.cc
   model/effects.cc
   model/encryption.cc
   model/migrations.cc

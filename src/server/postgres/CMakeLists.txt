@@ -52,6 +52,7 @@ queen_add_module(postgres
   sink/sweeper.cc
   sink/transactions.cc
   source/bundle.cc
+  source/check_records.cc
   source/chunk.cc
   source/committer.cc
   source/copier.cc

@@ -4,6 +4,7 @@
 
 #include "base/invariant.h"
 #include "machine/model/announced_types.h"
+#include "machine/model/checked_tables.h"
 #include "postgres/model/keys.h"
 #include "postgres/service/metrics.h"
 #include "postgres/service/rules.h"
@@ -48,7 +49,8 @@ void let_announced_types_expire(broker::Broker& broker, const std::string& tenan
 
   std::size_t bytes = 0;
   for (machine::KvOp& op : ops) {
-    if (!op.key.starts_with(machine::kAnnouncedTypesPrefix)) continue;
+    if (!op.key.starts_with(machine::kAnnouncedTypesPrefix) && !op.key.starts_with(machine::kCheckedPrefix))
+      continue;
     auto row = find_connector_row(broker, tenant, op.key);
     if (!row || bytes + row->value.size() > kKeptBytesMax) continue;
 

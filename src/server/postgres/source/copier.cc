@@ -311,6 +311,7 @@ Task<Done> Copier::push_chunk() {
   parts_.context.figures.snapshot_rows += pushed;
   if (is_last_chunk_) {
     finished_rows_ += rows_before + chunk.size();
+    parts_.watcher.check_soon();  // which lets the lake publish the table
     choose_table();
   }
   show_progress();

@@ -12,7 +12,8 @@ void FollowedTable::begin_generation(std::int64_t wall_us) {
   gen = std::max(gen.value_or(0) + 1, static_cast<std::uint64_t>(wall_us / kMsUs));
 }
 
-void FollowedTable::add_repairs(const Doubts& doubts, std::uint64_t xid_barrier, std::int64_t wall_us) {
+void FollowedTable::add_repairs(const Doubts& doubts, std::uint64_t xid_barrier, std::int64_t wall_us,
+                                std::int64_t log_time) {
   INVARIANT(doubts.any() && !outbox, "{} needs no repair", table);
   const auto add = [&](std::optional<RowRange> range) {
     begin_generation(wall_us);
@@ -36,6 +37,7 @@ void FollowedTable::add_repairs(const Doubts& doubts, std::uint64_t xid_barrier,
   later_copies.reset();
   add(std::nullopt);
   renewed_gen = gen;
+  copied_from = log_time;
 }
 
 void FollowedTable::finish_copy() {

@@ -60,17 +60,21 @@ struct FollowedTable {
   wire::Omitted<std::uint64_t> gen = {};                      // of its events
   wire::Omitted<std::uint64_t> renewed_gen = {};              // of its last repair of all rows, for sinks
   wire::Omitted<std::uint64_t> resyncs = {};                  // of Document::table_resyncs, when last begun
+  // Log times: when the last copy of all rows began, and when rows were last found changed without a repair.
+  wire::Omitted<std::int64_t> copied_from = {}, differs_at = {};
 
   // Gives the events a generation above all that they have had. A counter would repeat after a restore of the
   // broker, so it is the time.
   void begin_generation(std::int64_t wall_us);
   // Begins a generation for each range in doubt, and adds its copy. A copy of all rows replaces the others.
-  void add_repairs(const Doubts& doubts, std::uint64_t xid_barrier, std::int64_t wall_us);
+  // `log_time` is that of next_log_time().
+  void add_repairs(const Doubts& doubts, std::uint64_t xid_barrier, std::int64_t wall_us,
+                   std::int64_t log_time);
   void finish_copy();
 };
 BOOST_DESCRIBE_STRUCT(FollowedTable, (),
                       (table, queue, outbox, key, oid, membership, since, copy, later_copies, gen,
-                       renewed_gen, resyncs))
+                       renewed_gen, resyncs, copied_from, differs_at))
 
 // What the next check needs besides the fingerprints (watcher.h).
 struct Watch {

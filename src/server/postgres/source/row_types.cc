@@ -31,7 +31,8 @@ std::string lake_type_of_numeric(std::int32_t modifier, OpenDecimals open_decima
   return fmt::format("decimal({},{})", digits, fraction_digits);
 }
 
-// For an array, it is the type of the elements.
+}  // namespace
+
 std::string lake_type_of(const ValueType& type, OpenDecimals open_decimals) {
   switch (type.oid) {
     case type_oid::kBool:
@@ -60,6 +61,8 @@ std::string lake_type_of(const ValueType& type, OpenDecimals open_decimals) {
       return "string";
   }
 }
+
+namespace {
 
 // For example `{"id":"long","tags":["string"]}`.
 std::string lake_types_of(std::span<const Column> columns, OpenDecimals open_decimals) {

@@ -14,6 +14,9 @@ namespace queen::postgres {
 // 0.3 does not know that type, so it is a string until the cluster's upgrade is complete.
 enum class OpenDecimals : bool { no, yes };
 
+// For an array, it is the type of the elements.
+std::string lake_type_of(const ValueType& type, OpenDecimals open_decimals);
+
 // Returns the KV operation that announces the types of the events of `table`. A source commits it no later
 // than the first event with these columns. `key` has the names of the key's columns.
 machine::KvOp announce_types(std::string_view connector, const SourceTable& table,

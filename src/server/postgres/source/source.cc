@@ -9,6 +9,7 @@
 //   visibility.h        queries see what the stream has sent
 //   chunk.h, copier.h   the first copy
 //   watcher.h           rows that change without events are copied again
+//   check_records.h     the lake learns when the events give a whole table
 //   large_values.h      the last event of each key is complete
 //   streamed_table.h    a column that is left out stays so
 //   table_changes.h     a change that lacks the old values of its key is no event, and is repaired
@@ -336,10 +337,12 @@ Task<Done> drop_source(Context& context, SourceDatabase& database) {
 }
 
 std::vector<machine::KvOp> forget_source(std::string_view connector, std::string_view pointer) {
-  std::vector<machine::KvOp> ops{connector_op(machine::KvKind::del, pointer_key(connector))};
+  std::vector<machine::KvOp> ops{connector_op(machine::KvKind::del, pointer_key(connector)),
+                                 connector_op(machine::KvKind::del, machine::last_check_key(connector))};
   if (const auto decoded = decode_pointer(pointer))
     for (const FollowedTable& table : decoded->tables) {
       ops.push_back(withdraw_types(connector, table.queue, table.table));
+      ops.push_back(forget_checks(connector, table.queue, table.table));
       ops.push_back(forget_fingerprint(connector, table.table));
     }
   return ops;

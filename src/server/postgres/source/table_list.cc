@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <map>
 
+#include "postgres/source/check_records.h"
 #include "postgres/source/copier.h"
 #include "postgres/source/fingerprint_row.h"
 #include "postgres/source/layout_row.h"
@@ -204,7 +205,8 @@ class TableLister {
     followed.since = std::min(followed.since, parts_.server.flushed);
     if (is_resynced) {
       followed.resyncs = resyncs_of(settings_.tables[index]);
-      followed.add_repairs({.reason = "it has been resynced"}, 0, parts_.context.clock().wall_us());
+      followed.add_repairs({.reason = "it has been resynced"}, 0, parts_.context.clock().wall_us(),
+                           next_log_time(parts_.context));
     }
 
     list_.fingerprints[index].oid = followed.oid;
@@ -252,6 +254,7 @@ class TableLister {
     if (is_copied) {
       followed.since = since;
       followed.copy = PendingCopy{.mark = settings.outbox ? random_mark(parts_.context.random) : ""};
+      if (!settings.outbox && parts_.is_upgraded) followed.copied_from = next_log_time(parts_.context);
     }
 
     if (before == nullptr) before = find_followed(parts_.former, settings);
@@ -262,7 +265,8 @@ class TableLister {
     const std::int64_t wall_us = parts_.context.clock().wall_us();
     if (before != nullptr) followed.gen = before->gen;
     if (is_copied)
-      followed.add_repairs({.reason = "its queue has earlier events"}, 0, wall_us);
+      followed.add_repairs({.reason = "its queue has earlier events"}, 0, wall_us,
+                           next_log_time(parts_.context));
     else
       followed.begin_generation(wall_us);
     return followed;
@@ -288,6 +292,7 @@ std::vector<machine::KvOp> forget_removed_tables(std::string_view connector, con
     const auto is_it = [&](const SourceTable& table) { return find_followed(pointer, table) == &followed; };
     if (std::ranges::any_of(settings.tables, is_it)) continue;
     ops.push_back(withdraw_types(connector, followed.queue, followed.table));
+    if (!followed.outbox) ops.push_back(forget_checks(connector, followed.queue, followed.table));
 
     const auto has_name = [&](const SourceTable& table) {
       return !table.outbox && table.table.text() == followed.table;

@@ -35,6 +35,7 @@ Watcher::Watcher(Parts parts, Watch watch)
       is_stored_(parts.committer.pointer().watch.has_value()),
       horizon_(watch.horizon),
       timeline_(watch.timeline),
+      records_(parts.context, parts.database, parts.tables, parts.committer),
       due_us_(parts.context.clock().mono_us()) {
   for (const SessionTable& table : parts_.tables) {
     notes_.push_back(watch.notes[table.settings.table.text()]);
@@ -150,18 +151,21 @@ Task<Done> Watcher::check() {
   if (!is_stored_ && is_upgraded(context)) co_return co_await store_after_upgrade();
 
   if (auto done = co_await parts_.visibility.wait(); !done) co_return done;
+  if (is_stored_) co_await records_.read_columns();
   const std::int64_t wall_us = context.clock().wall_us();
   auto reading = co_await parts_.database.fingerprints();
   if (!reading) co_return reading.error();
 
-  const auto changed = has_changed(*reading);
-  if (!changed) co_return changed.error();
+  const auto unchanged = find_unchanged(*reading);
+  if (!unchanged) co_return unchanged.error();
   if (needs_new_session_) co_return {};
+  if (is_stored_)
+    if (auto done = co_await records_.record(*unchanged); !done) co_return done;
 
   Check check{.reading = *std::move(reading), .wall_us = wall_us};
   check.harmless.resize(notes_.size());
   check.later_notes.resize(notes_.size());
-  if (!*changed) {
+  if (!std::ranges::contains(*unchanged, false)) {
     adopt(check, std::vector<Doubts>(notes_.size()));
     co_return {};
   }
@@ -195,10 +199,11 @@ Task<Done> Watcher::store_after_upgrade() {
   co_return co_await parts_.committer.replace(std::move(pointer), std::move(rows));
 }
 
-// Returns whether a fingerprint differs, or a note is not found. Also completes the reading.
-ConnectorResult<bool> Watcher::has_changed(CatalogReading& reading) {
+// Returns for each table whether its fingerprint is the same, and all its notes are found. Also completes the
+// reading.
+ConnectorResult<std::vector<bool>> Watcher::find_unchanged(CatalogReading& reading) {
   INVARIANT(reading.tables.size() == notes_.size(), "a table has no place in the reading");
-  bool changed = false;
+  std::vector<bool> unchanged(notes_.size(), true);
   for (std::size_t index = 0; index < notes_.size(); ++index) {
     if (!is_watched(index)) continue;
     const SessionTable& table = parts_.tables[index];
@@ -208,19 +213,19 @@ ConnectorResult<bool> Watcher::has_changed(CatalogReading& reading) {
     // difference.
     if (!now || now->oid != table.catalog.oid || now->membership != table.catalog.membership) {
       needs_new_session_ = true;
-      return true;
+      return unchanged;
     }
 
     select_columns(*now, table.settings);
     if (*now == table.fingerprint) {
-      changed = changed || (notes_[index] != Notes() && find_doubts(*now, *now, {}, notes_[index]).any());
+      unchanged[index] = notes_[index] == Notes() || !find_doubts(*now, *now, {}, notes_[index]).any();
       continue;
     }
     if (auto done = check_selection_is_kept(table.settings, table.fingerprint, *now); !done)
       return done.error();
-    changed = true;
+    unchanged[index] = false;
   }
-  return changed;
+  return unchanged;
 }
 
 // Returns false if the next check has to decide. A leaf that stays locked counts as changed in the end, or it
@@ -267,7 +272,9 @@ Task<Done> Watcher::take_effect() {
     co_return {};
   }
 
+  // Only a clean check lets the lake go on.
   adopt(check, doubts);
+  check_soon();
   co_return {};
 }
 
@@ -312,11 +319,12 @@ Task<Done> Watcher::store(const Check& check, std::span<const Doubts> doubts) {
     if (!doubts[index].any()) continue;
     if (!repairs) {
       alarms.push_back(unrepaired_alarm(table.settings, doubts[index]));
+      followed.differs_at = next_log_time(context);
       continue;
     }
     const Doubts all{.reason = doubts[index].reason};
     followed.add_repairs(drops_earlier_markers(context, table.settings) ? all : doubts[index], *barrier,
-                         context.clock().wall_us());
+                         context.clock().wall_us(), next_log_time(context));
   }
 
   if (!alarms.empty())

@@ -30,6 +30,7 @@
 #include <span>
 #include <vector>
 
+#include "postgres/source/check_records.h"
 #include "postgres/source/committer.h"
 #include "postgres/source/session_table.h"
 
@@ -97,7 +98,7 @@ class Watcher {
   void postpone(const Check& check, std::span<const Doubts> doubts);
 
   Task<Done> store_after_upgrade();
-  ConnectorResult<bool> has_changed(CatalogReading& reading);
+  ConnectorResult<std::vector<bool>> find_unchanged(CatalogReading& reading);
   Task<ConnectorResult<bool>> probe_leaves(Check& check);
   Task<Done> store(const Check& check, std::span<const Doubts> doubts);
   void adopt(Check& check, std::span<const Doubts> doubts);
@@ -112,6 +113,7 @@ class Watcher {
   std::optional<CatalogReading> ahead_;
   std::uint32_t undecided_checks_ = 0;  // in a row
 
+  CheckRecords records_;
   std::optional<Check> waiting_;
   std::int64_t checked_us_ = 0, due_us_ = 0;  // monotonic
   bool needs_new_session_ = false;

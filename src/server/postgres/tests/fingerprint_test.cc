@@ -132,7 +132,7 @@ TEST_F(DoubtsTest, TooManyNotesDoubtAllRows) {
 
 TEST(Repairs, RangesWaitInOrderAndAllRowsReplaceThem) {
   FollowedTable table{.table = "public.users", .queue = "users", .key = "id integer"};
-  table.add_repairs({.reason = "one", .ranges = {ids_between(0, 10), ids_between(20, 30)}}, 5, 9'000);
+  table.add_repairs({.reason = "one", .ranges = {ids_between(0, 10), ids_between(20, 30)}}, 5, 9'000, 1);
   EXPECT_EQ(table.copy.value().repair.value().gen, 9U);
   EXPECT_EQ(table.gen.value(), 10U);
 
@@ -140,8 +140,8 @@ TEST(Repairs, RangesWaitInOrderAndAllRowsReplaceThem) {
   EXPECT_EQ(table.copy.value().repair.value().range, ids_between(20, 30));
 
   // The clock has gone back.
-  table.add_repairs({.reason = "two", .ranges = {ids_between(40, 50)}}, 6, 1'000);
-  table.add_repairs({.reason = "three"}, 7, 1'000);
+  table.add_repairs({.reason = "two", .ranges = {ids_between(40, 50)}}, 6, 1'000, 1);
+  table.add_repairs({.reason = "three"}, 7, 1'000, 1);
   EXPECT_EQ(table.copy.value().repair.value().gen, 12U);
 
   table.finish_copy();
