@@ -1,0 +1,13 @@
+queen_add_module(latest_format
+  change.cc
+  change_reader.cc
+  documents.cc
+  row_decoder.cc
+  row_encoder.cc
+  row_key.cc
+  row_layout.cc
+  shapes.cc
+  sorted_changes.cc)
+target_link_libraries(queen_latest_format
+  PUBLIC queen_sink_format queen_machine
+  PRIVATE queen_crypto zstd::libzstd)

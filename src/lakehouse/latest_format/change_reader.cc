@@ -1,0 +1,284 @@
+#include "latest_format/change_reader.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/hash.h"
+#include "base/message_content.h"
+#include "base/strings.h"
+#include "base/text.h"
+#include "json/pointer.h"
+#include "json/writer.h"
+#include "lake/typed/extractor.h"
+#include "latest_format/row_key.h"
+
+namespace queen::latest {
+namespace {
+
+// Calls `visit(name, value)` for each field. Returns whether `json` is an object.
+template <class Visit>
+bool each_field(BytesView json, const Visit& visit) {
+  JsonScanner scanner(json);
+  scanner.enter_object();
+  for (JsonValue name, value; scanner.next_field(name) && scanner.value(value);) visit(name, value);
+  return scanner.done();
+}
+
+// The fields of an event of a source (docs/reference/connectors.md) or of Debezium.
+struct EventFields {
+  explicit EventFields(BytesView json) {
+    is_object = each_field(json, [this](const JsonValue& name, const JsonValue& value) {
+      if (JsonValue* field = find(name.unquoted())) *field = value;
+    });
+  }
+
+  JsonValue* find(std::string_view name) {
+    static constexpr std::pair<std::string_view, JsonValue EventFields::*> kMembers[] = {
+        {"op", &EventFields::op},
+        {"table", &EventFields::table},
+        {"key", &EventFields::key},
+        {"after", &EventFields::after},
+        {"before", &EventFields::before},
+        {"lsn", &EventFields::lsn},
+        {"seq", &EventFields::seq},
+        {"gen", &EventFields::gen},
+        {"sweep", &EventFields::sweep},
+        {"unchanged", &EventFields::unchanged},
+        {"jsonNull", &EventFields::json_nulls}};
+    for (const auto& [known, member] : kMembers)
+      if (name == known) return &(this->*member);
+    return nullptr;
+  }
+
+  bool is(char kind) const {
+    return op.kind == JsonKind::string && op.unquoted() == std::string_view(&kind, 1);
+  }
+  bool has_row() const { return (is('c') || is('r') || is('u')) && after.kind == JsonKind::object; }
+
+  bool is_object = false;
+  JsonValue op, table, key, after, before, lsn, seq, gen, sweep, unchanged, json_nulls;
+};
+
+std::uint64_t count_in(const JsonValue& value) {
+  return to_number<std::uint64_t>(value.text).value_or(0);
+}
+
+// For example "0/1A2B3C8".
+std::uint64_t lsn_in(const JsonValue& value) {
+  const BytesView text = value.kind == JsonKind::string ? value.unquoted() : "";
+  const std::size_t slash = text.find('/');
+  if (slash == BytesView::npos) return 0;
+  return to_number<std::uint64_t>(text.substr(0, slash), 16).value_or(0) << 32 |
+         to_number<std::uint64_t>(text.substr(slash + 1), 16).value_or(0);
+}
+
+// Returns false, and leaves `key` empty, unless `json` is an object with a field.
+bool assign_key_of_fields(Bytes& key, BytesView json) {
+  key.clear();
+  if (!each_field(json, [&key](const JsonValue&, const JsonValue& value) { append_key_part(key, value); }))
+    key.clear();
+  return !key.empty();
+}
+
+BytesView content_of(BytesView json, lake::ConnectEnvelope& envelope) {
+  return envelope.open(json) ? envelope.content() : json;
+}
+
+}  // namespace
+
+ChangeReader::ChangeReader(const Definition& definition, RowKind kind)
+    : key_kind_(definition.key), row_kind_(kind), table_json_(json_string(definition.table)) {
+  for (const std::string& pointer : definition.pointers)
+    pointers_.push_back(parse_json_pointer(pointer).value_or(std::vector<std::string>()));
+}
+
+void ChangeReader::read(const lake::Record& record, Add add) {
+  // Only the last part can order two partitions within one entry of the log, and any order will do.
+  const Change change{.position = {.first = static_cast<std::uint64_t>(record.ts),
+                                   .second = record.offset,
+                                   .third = xxh3_64(record.partition)},
+                      .partition = record.partition,
+                      .ts = record.ts};
+
+  const bool has_key = row_kind_ == RowKind::source
+                           ? read_source_event(MessageContent::of(record.payload).json(), change, add)
+                       : row_kind_ == RowKind::debezium ? read_debezium_event(record, change, add)
+                                                        : read_message(record, change, add);
+  if (!has_key) ++keyless_;
+}
+
+bool ChangeReader::read_source_event(BytesView json, Change change, Add add) {
+  // A repair follows each TRUNCATE.
+  const EventFields event(json);
+  if (!event.is_object || event.table.text != table_json_) return false;
+  if (event.is('t')) return true;
+  if (event.sweep.kind == JsonKind::object) {
+    read_marker(event.sweep, event.key);
+    return true;
+  }
+
+  change.is_delete = event.is('d');
+  if (!assign_key_of_fields(key_, event.key.text) || (!change.is_delete && !event.has_row())) return false;
+
+  // A row that moves to another partition gives a delete and an insert with the same `seq`.
+  change.gen = count_in(event.gen);
+  change.position = {.first = change.gen, .second = lsn_in(event.lsn), .third = 2 * count_in(event.seq)};
+  if (!change.is_delete && is_moved(event.key, event.before)) {
+    Change removal = change;
+    removal.key = former_key_;
+    removal.is_delete = true;
+    add(removal);
+  }
+
+  change.key = key_;
+  if (!change.is_delete) {
+    ++change.position.third;
+    change.fields = event.after.text;
+    if (event.unchanged.kind == JsonKind::array) change.unchanged = event.unchanged.text;
+  }
+  if (!change.is_delete && event.json_nulls.kind == JsonKind::array) {
+    fields_ = fmt::format("{}{},{}", kJsonNullsStart, event.json_nulls.text, event.after.text.substr(1));
+    change.fields = fields_;
+  }
+  add(change);
+  return true;
+}
+
+// A marker for all rows removes nothing here, because the table then begins anew with the copy.
+void ChangeReader::read_marker(const JsonValue& sweep, const JsonValue& key) {
+  const auto at = [&sweep](std::vector<std::string> path) { return value_at_pointer(sweep.text, path); };
+  const auto bound = [&at](const char* name) {
+    return at({"range", name}).transform([](const JsonValue& value) {
+      Bytes part;
+      append_key_part(part, value);
+      return ordinal_of(part);
+    });
+  };
+  const auto column = at({"range", "column"});
+  if (!column) return;
+
+  // PostgreSQL requires the key of a partitioned table to have the columns that partition it.
+  Removals::Range range{
+      .below_gen = count_in(at({"below"}).value_or(JsonValue())), .from = bound("from"), .to = bound("to")};
+  bool is_found = false;
+  each_field(key.text, [&](const JsonValue& name, const JsonValue&) {
+    is_found = is_found || name.text == column->text;
+    if (!is_found) ++range.part;
+  });
+  if (is_found && !std::ranges::contains(removals_.ranges, range))
+    removals_.ranges.push_back(std::move(range));
+}
+
+// Returns whether `before` has another key, which is then in `former_key_`.
+bool ChangeReader::is_moved(const JsonValue& key, const JsonValue& before) {
+  const auto old_values = before.kind == JsonKind::object ? JsonFields::of(before) : std::nullopt;
+  if (!old_values) return false;
+
+  bool is_whole = true;
+  former_key_.clear();
+  each_field(key.text, [&](const JsonValue& name, const JsonValue&) {
+    const JsonValue* value = old_values->find(string_of(name).value_or(""));
+    is_whole = is_whole && value != nullptr;
+    if (is_whole) append_key_part(former_key_, *value);
+  });
+  return is_whole && former_key_ != key_;
+}
+
+// The bytes of a key change with its schema, so its fields count wherever they are known.
+bool ChangeReader::read_debezium_event(const lake::Record& record, Change change, Add add) {
+  const MessageContent content = MessageContent::of(record.payload);
+  const BytesView json = content.binary ? record.decoded : content.value;
+  const BytesView document = content_of(json, value_envelope_);
+  const EventFields event(document);
+  if (event.is('t')) {
+    removals_.truncated_at = std::max(removals_.truncated_at.value_or(Position()), change.position);
+    return true;
+  }
+
+  if (!content.key) return false;
+  const BytesView key_json = record.decoded_key.empty() ? *content.key : record.decoded_key;
+  if (!is_utf8(key_json) || !assign_key_of_fields(key_, content_of(key_json, key_envelope_))) {
+    key_.clear();
+    append_key_text(key_, *content.key);
+  }
+  change.key = key_;
+
+  if (content.binary && json.empty()) {
+    ++undecoded_;
+    return true;
+  }
+  change.is_delete = document.empty() || document == "null" || event.is('d');
+  if (!change.is_delete && !event.has_row()) return false;
+
+  if (!change.is_delete) {
+    change.fields = event.after.text;
+    if (content.binary) change.schema = lake::RowSchemas::of(content.value, "").value;
+    if (document.data() != json.data() && !change.schema) change.schema = 0;
+    leave_out_placeholders(change);
+  }
+  add(change);
+  return true;
+}
+
+// Debezium sends a placeholder for a large value that an update has not changed: as text, as bytes in base64,
+// or as the only element of an array.
+void ChangeReader::leave_out_placeholders(Change& change) {
+  constexpr std::string_view kText = R"("__debezium_unavailable_value")";
+  constexpr std::string_view kBytes = R"("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==")";
+  if (!change.fields.contains(kText) && !change.fields.contains(kBytes)) return;
+
+  fields_.clear();
+  unchanged_.clear();
+  JsonWriter fields(fields_), unchanged(unchanged_);
+  fields.open('{');
+  unchanged.open('[');
+  each_field(change.fields, [&](const JsonValue& name, const JsonValue& value) {
+    const auto elements = elements_of(value);
+    const BytesView text = elements && elements->size() == 1 ? elements->front().text : value.text;
+    if (text == kText || text == kBytes) {
+      unchanged.raw(name.text);
+    } else {
+      fields.name(name.unquoted()).raw(value.text);
+    }
+  });
+  fields.close('}');
+  unchanged.close(']');
+
+  change.fields = fields_;
+  change.unchanged = unchanged_;
+}
+
+bool ChangeReader::read_message(const lake::Record& record, Change change, Add add) {
+  const MessageContent content = MessageContent::of(record.payload);
+  key_.clear();
+  if (key_kind_ == KeyKind::partition) append_key_text(key_, record.partition);
+  if (key_kind_ == KeyKind::key && content.key) append_key_text(key_, *content.key);
+  if (key_kind_ == KeyKind::pointers && !find_pointers(content.binary ? record.decoded : content.value))
+    return false;
+  if (key_.empty()) return false;
+
+  change.key = key_;
+  change.is_delete = content.is_null();
+  if (!change.is_delete) {
+    change.fields = record.decoded;
+    change.offset = record.offset;
+    change.transaction_id = record.transaction_id;
+    change.payload = record.payload;
+    change.decoded_key = record.decoded_key;
+  }
+  add(change);
+  return true;
+}
+
+// Appends the values to `key_`. Returns false if one is absent or null.
+bool ChangeReader::find_pointers(BytesView json) {
+  const BytesView document = content_of(json, value_envelope_);
+  return std::ranges::all_of(pointers_, [&](const std::vector<std::string>& tokens) {
+    const JsonValue value = value_at_pointer(document, tokens).value_or(JsonValue());
+    append_key_part(key_, value);
+    return !value.is_null();
+  });
+}
+
+}  // namespace queen::latest

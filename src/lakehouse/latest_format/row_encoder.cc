@@ -1,0 +1,135 @@
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "base/message_content.h"
+#include "base/time_units.h"
+#include "json/pointer.h"
+#include "lake/typed/tree_edits.h"
+#include "latest_format/change_reader.h"
+#include "latest_format/row_layout.h"
+
+namespace queen::latest {
+namespace {
+
+using lake::Cell;
+
+Cell unless_empty(BytesView text) {
+  return text.empty() ? Cell() : Cell(text);
+}
+
+}  // namespace
+
+RowEncoder::RowEncoder(const RowLayout& layout)
+    : layout_(layout),
+      has_message_columns_(!layout.columns_with({lake::kKeyFieldId}).empty()),
+      extractor_(layout.typed(), layout.kind() == RowKind::message ? std::size(lake::kFixedColumnNames) : 0) {
+}
+
+const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
+  INVARIANT(!change.is_delete, "a delete has no row");
+  row_.clear();
+  next_leaf_ = 0;
+
+  if (layout_.kind() == RowKind::message) {
+    add_message(change);
+  } else {
+    const bool are_cells_enough = add_fields(change);
+    add(change.partition);
+    add(change.ts);
+    if (layout_.kind() == RowKind::source) {
+      add(static_cast<std::int64_t>(change.gen));
+    } else {
+      add(change.schema ? Cell(std::int64_t{*change.schema}) : Cell());
+    }
+    add(are_cells_enough ? Cell() : Cell(change.fields));
+  }
+
+  add(change.key);
+  return row_;
+}
+
+void RowEncoder::add(const Cell& value) {
+  row_.push_back({.leaf = next_leaf_++,
+                  .definition = lake::is_null(value) ? std::int16_t{0} : std::int16_t{1},
+                  .value = value});
+}
+
+void RowEncoder::add_message(const Change& change) {
+  const MessageContent content = MessageContent::of(change.payload);
+  const BytesView json = content.binary ? change.fields : content.value;
+  add(change.partition);
+  add(static_cast<std::int64_t>(change.offset));
+  add(change.transaction_id);
+  add(change.ts);
+  add(unless_empty(json));
+
+  const BytesView key = lake::key_document(content.key, change.decoded_key);
+  const auto schemas = lake::RowSchemas::of(content.binary ? content.value : "",
+                                            change.decoded_key.empty() ? "" : content.key.value_or(""));
+  if (content.binary && json.empty()) {
+    extractor_.reject(row_, key, schemas);
+  } else {
+    extractor_.extract(json, row_, key, schemas);
+  }
+  next_leaf_ += extractor_.leaves();
+
+  if (has_message_columns_) {
+    add(content.key ? Cell(*content.key) : Cell());
+    add(content.binary ? Cell(content.value) : Cell());
+    add(content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell());
+    add_headers(content.headers.encoded);
+  }
+  add(unless_empty(change.decoded_key));
+}
+
+void RowEncoder::add_headers(BytesView encoded) {
+  constexpr std::int16_t kPresent = 4;  // the list, its repetition, the element and the field
+  const std::uint32_t names = next_leaf_++, values = next_leaf_++;
+  if (encoded.empty()) {
+    row_.insert(row_.end(), {{.leaf = names, .value = {}}, {.leaf = values, .value = {}}});
+    return;
+  }
+
+  std::int16_t repetition = 0;
+  for (const MessageHeader header : MessageHeaders{encoded}) {
+    row_.push_back({.leaf = names, .definition = kPresent, .repetition = repetition, .value = header.name});
+    row_.push_back({.leaf = values,
+                    .definition = header.value ? kPresent : std::int16_t{kPresent - 1},
+                    .repetition = std::exchange(repetition, 1),
+                    .value = header.value ? Cell(*header.value) : Cell()});
+  }
+}
+
+// Returns whether RowDecoder can make the fields again from their cells.
+bool RowEncoder::add_fields(const Change& change) {
+  // A row whose first column is called `schema` must not be taken for an envelope of Kafka Connect.
+  BytesView fields = change.fields;
+  if (fields.starts_with(R"({"schema")")) fields = spaced_.assign(" ").append(fields);
+
+  extractor_.extract(fields, row_, {}, {.value = change.schema});
+  next_leaf_ += extractor_.leaves();
+  if (layout_.kind() != RowKind::source) return false;
+
+  const bool has_misfits = !lake::is_null(row_.back().value);
+  const bool has_json_nulls = fields.starts_with(kJsonNullsStart);
+  if (has_json_nulls) restore_json_nulls(fields);
+  return !has_misfits && !has_json_nulls;
+}
+
+// Each column of a source has one leaf.
+void RowEncoder::restore_json_nulls(BytesView fields) {
+  const std::string path[] = {""};
+  const auto names = elements_of(value_at_pointer(fields, path).value_or(JsonValue()));
+
+  for (const JsonValue& name : names.value_or(std::vector<JsonValue>())) {
+    const auto column = std::ranges::find(layout_.typed(), lake::pointer_to(string_of(name).value_or("")),
+                                          &lake::Column::pointer);
+    if (column == layout_.typed().end() || column->type != lake::ColumnType::json) continue;
+
+    const auto leaf = static_cast<std::uint32_t>(column - layout_.typed().begin());
+    *std::ranges::find(row_, leaf, &lake::LeafCell::leaf) = {
+        .leaf = leaf, .definition = 1, .value = BytesView("null")};
+  }
+}
+
+}  // namespace queen::latest
