@@ -2,7 +2,7 @@ add_subdirectory(lake)
 add_subdirectory(iceberg)
 add_subdirectory(schema)
 
-foreach(module sink_format sink_runtime table maintenance lake_history mirror sink)
+foreach(module sink_format latest_format sink_runtime table latest maintenance lake_history mirror sink)
   add_subdirectory(${module})
   if(CMAKE_UNITY_BUILD_BATCH_SIZE GREATER 5)
     # Coroutines are slow to compile; smaller batches keep the rebuild after an edit short.

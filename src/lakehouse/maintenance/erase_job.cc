@@ -107,7 +107,8 @@ class ErasureScan {
       if (erasure.rewritten() && erasure.k == 0) erasure.k = draft_.pointer.maintained_k;
       const auto last = has_unmanaged_files || erasure.key_remains ? LakeErasureState::incomplete
                                                                    : LakeErasureState::erased;
-      const LakeErasureState state = erasure.k <= swept_k ? last : LakeErasureState::deleting;
+      const bool is_swept = erasure.k <= swept_k && row->index <= context.mirroring->latest.erased_index;
+      const LakeErasureState state = is_swept ? last : LakeErasureState::deleting;
 
       // After a restore, the inventory can have the progress that the former broker made with this erasure.
       // That still holds, but a report must not take the erasure past the step that records it in the bucket.

@@ -14,6 +14,8 @@ namespace {
 
 // After this long, the merge job commits what it has, and other queues get their turn.
 constexpr std::int64_t kMergeSliceUs = 30 * kSecondUs;
+// Expired records stay for at most this long until the queue's latest table has them.
+constexpr std::int64_t kWaitForLatestUs = 7 * kDayUs;
 constexpr std::size_t kMissingFilesShownMax = 10;
 
 using ObjectKeys = std::vector<std::string>;
@@ -133,8 +135,11 @@ Task<JobResult<void>> expire_files(Draft& draft) {
   std::int64_t& expired_before = draft.inventory.expired_before;
   const bool drops = policy.drop_before > expired_before && policy.drop_before <= draft.complete_through;
   std::int64_t cutoff = drops ? policy.drop_before : 0;
-  if (policy.retention_seconds > 0)
-    cutoff = std::max(cutoff, draft.complete_through - policy.retention_seconds * kSecondUs);
+  if (policy.retention_seconds > 0) {
+    const std::int64_t due = draft.complete_through - policy.retention_seconds * kSecondUs;
+    const std::int64_t needed_from = draft.context.mirroring->latest.needs_history_from;
+    cutoff = std::max(cutoff, std::clamp(needed_from, due - kWaitForLatestUs, due));
+  }
 
   bool emptied = cutoff > 0;
   for (std::size_t index = 0; index < draft.inventory.pages.size() && emptied; ++index) {

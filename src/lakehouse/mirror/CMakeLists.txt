@@ -32,7 +32,7 @@ queen_add_module(mirror
   window/window_buffer.cc
   window/window_close.cc
   window/window_engine.cc)
-target_link_libraries(queen_mirror PUBLIC queen_maintenance PRIVATE queen_crypto)
+target_link_libraries(queen_mirror PUBLIC queen_latest queen_maintenance PRIVATE queen_crypto)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(mirror

@@ -219,6 +219,7 @@ Task<void> QueueTask::wait_while_held(std::string holder) {
   row.redo = false;
   row.table.reset();
   row.glue.reset();
+  row.latest.reset();
   row.missing_files.clear();
   row.columns = {};
   row.columns_warning.clear();

@@ -287,6 +287,16 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
     return documents;
   }
 
+  std::vector<machine::CheckedTable> checked_tables(const std::string& queue) const override {
+    return machine::checked_tables(broker_.queries().state().rows().read(), tenant_, queue);
+  }
+
+  std::optional<machine::KvFound> applied_row(const std::string& key) const override {
+    auto row = machine::sink_row(broker_.queries().state().rows().read(), tenant_, key);
+    if (!row) return std::nullopt;
+    return machine::KvFound{key, std::move(row->value), row->version, row->expires_at, row->updated};
+  }
+
   bool upgrade_complete() const override { return broker_.queries().state().upgrade_complete(); }
 
   void list_queues(CallDone<std::vector<std::string>> done) override {

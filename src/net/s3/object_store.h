@@ -99,6 +99,10 @@ class ObjectStore {
   // Deletes the object. Succeeds if the key is absent.
   virtual void remove(std::string key, Done<RemoveDone> done) = 0;
 
+  // Returns the size of the volume that has the objects, if the store is a directory. It asks the file
+  // system.
+  virtual std::optional<std::uint64_t> volume_bytes() { return std::nullopt; }
+
   // Fails in-flight and future requests with `cancelled`. Idempotent.
   virtual void cancel() = 0;
   // Cancels the in-flight requests whose key or listing prefix starts with one of `prefixes`. Later requests

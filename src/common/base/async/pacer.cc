@@ -12,6 +12,7 @@ std::int64_t Pacer::charge(Pace pace, std::int64_t used_us) {
   constexpr Share kAll{3, kSecondUs};
   const Share share = pace == Pace::statistics ? Share{50, 5 * kSecondUs}
                       : pace == Pace::merge    ? Share{10, 5 * kSecondUs}
+                      : pace == Pace::refresh  ? Share{4, 5 * kSecondUs}
                       : pace == Pace::search   ? Share{3, 5 * kMsUs}
                                                : kAll;
   const bool writing = clients_write();

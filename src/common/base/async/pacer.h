@@ -18,6 +18,7 @@ enum class Pace : std::uint8_t {
   normal,      // a third
   reclaim,     // a third; frees disk or memory, so Jobs does not pace it while a watermark is closed
   search,      // a third; a client waits for it, so a pause takes at most 5 ms
+  refresh,     // a quarter
   merge,       // a tenth
   statistics,  // a fiftieth
 };

@@ -31,6 +31,17 @@ Task<JobResult<void>> TableUpkeep::update(WindowEngine& engine, std::int64_t saf
   co_return {};
 }
 
+void TableUpkeep::interrupt() {
+  maintainer_.interrupt();
+  latest_.interrupt();
+}
+
+Task<void> TableUpkeep::stop() {
+  interrupt();
+  co_await maintainer_.stop();
+  co_await latest_.stop();
+}
+
 // Returns the log time, in µs, before which the lake will get no further records.
 std::int64_t TableUpkeep::complete_through(const WindowEngine& engine, std::int64_t safe_time) const {
   const std::int64_t read_through =
@@ -45,6 +56,8 @@ Task<JobResult<void>> TableUpkeep::maintain(WindowEngine& engine, std::int64_t s
 
   const Committed& pointer = sequence_.pointer();
   if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through(engine, safe_time));
+  latest_.follow(pointer, complete_through(engine, safe_time), safe_time);
+  if (engine.missing()) co_await latest_.wait();
   if (maintainer_.due(pointer))
     maintainer_.start({.pointer = pointer,
                        .complete_through = complete_through(engine, safe_time),

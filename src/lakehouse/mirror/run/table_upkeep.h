@@ -1,9 +1,10 @@
 // Keeps the queue's Iceberg table and its entry in Glue current during a run, and commits what the table's
-// maintenance prepares in the background.
+// maintenance prepares in the background. It also tells the keeper of the latest table how far the lake is.
 #pragma once
 
 #include <cstdint>
 
+#include "latest/keeper.h"
 #include "maintenance/maintainer.h"
 #include "mirror/commit/checkpoint_writer.h"
 #include "mirror/commit/commit_sequence.h"
@@ -32,11 +33,11 @@ class TableUpkeep {
   std::int64_t complete_through(const WindowEngine& engine, std::int64_t safe_time) const;
 
   // For a queue that does not exist, returns whether its table needs no maintenance for now.
-  bool idle() const { return maintainer_.idle(sequence_.pointer()); }
-  // Makes maintenance end soon.
-  void interrupt() { maintainer_.interrupt(); }
-  // Ends maintenance. Await it before destroying this object.
-  Task<void> stop() { return maintainer_.stop(); }
+  bool idle() const { return maintainer_.idle(sequence_.pointer()) && latest_.is_idle(sequence_.pointer()); }
+  // Makes maintenance and refreshes end soon.
+  void interrupt();
+  // Ends them. Await it before destroying this object.
+  Task<void> stop();
 
  private:
   Task<JobResult<void>> maintain(WindowEngine& engine, std::int64_t safe_time);
@@ -49,6 +50,7 @@ class TableUpkeep {
   CheckpointWriter& checkpoints_;
   GluePublisher& glue_;
   Maintainer maintainer_{context_, lease_};
+  latest::Keeper latest_{context_, lease_};
 };
 
 }  // namespace queen::sink

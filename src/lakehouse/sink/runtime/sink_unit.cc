@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <exception>
 
+#include "latest/keeper.h"
 #include "machine/model/sink_keys.h"
 #include "maintenance/maintainer.h"
 #include "mirror/commit/tombstones.h"
@@ -223,6 +224,10 @@ Task<void> SinkUnit::watch_queues() {
     if (names && sink_.unit.maintenance) {
       for (const std::string& name : *names) add_queue(name);
       names = co_await maintained_queues(sink_.calls, sink_.unit.sink, sink_.executor.clock().wall_us());
+    }
+    if (names && sink_.unit.maintenance) {
+      for (const std::string& name : *names) add_queue(name);
+      names = co_await latest::queues_with_unswept_tables(sink_.calls, sink_.unit.sink);
     }
     if (names) {
       for (const std::string& name : *names) add_queue(name);

@@ -72,6 +72,17 @@ struct Bounds {
   // the others.
   Bound<std::size_t> deletes_in_flight{8, AtLeast{1}};
 
+  // The rows of a new file of a latest table. One with half as many again is split.
+  Bound<std::uint64_t> latest_file_rows{262'144, AtLeast{1}};
+  // The memory for the changes that a refresh sorts at a time, if the memory budget allows that much. Another
+  // run has the next ones.
+  Bound<std::uint64_t> latest_run_bytes{256 << 20, AtLeast{1}};
+  // The changes that are compressed together in such a run, plus the rest of one. Another block follows.
+  Bound<std::uint64_t> latest_block_bytes{128 << 10, AtLeast{1}};
+  // The files of the history table that one refresh reads, plus those that overlap them in time. The next
+  // refresh goes on.
+  Bound<std::uint64_t> latest_backlog_bytes{4ULL << 30, AtLeast{1}};
+
   // The most data files that one round of maintenance adds to the partition index, except that the outputs of
   // one merge stay together. The next round goes on.
   Bound<std::uint64_t> indexed_files{4'096, AtLeast{1}};
@@ -106,7 +117,8 @@ BOOST_DESCRIBE_STRUCT(Bounds, (),
                        inline_partitions, decoded_bytes, compared_bytes, listed_keys, presence_rows,
                        registered_rows, deleted_tombstones, early_removals, recorded_erasures, table_erasures,
                        page_entries, unsummarized_entries, removed_files, merged_files, opened_files,
-                       checked_files, deletes_in_flight, indexed_files, indexed_bytes, slice_bytes,
+                       checked_files, deletes_in_flight, latest_file_rows, latest_run_bytes,
+                       latest_block_bytes, latest_backlog_bytes, indexed_files, indexed_bytes, slice_bytes,
                        scan_groups, scan_runs, scan_bytes, planned_extents, concurrent_lookups,
                        read_ahead_groups))
 

@@ -161,6 +161,12 @@ Task<JobResult<std::optional<std::uint64_t>>> head_object(QueueContext& context,
   return read_with_retries<std::optional<std::uint64_t>>(context, lease, "head " + key, request, at_once);
 }
 
+Task<JobResult<std::optional<Bytes>>> get_object_range(QueueContext& context, Lease& lease,
+                                                       const std::string& key, s3::ByteRange range) {
+  const auto request = [&context, key, range] { return context.sink.store.get_range(key, range); };
+  return read_with_retries<std::optional<Bytes>>(context, lease, "get " + key, request);
+}
+
 Task<JobResult<s3::RemoveDone>> remove_object(QueueContext& context, Lease& lease, const std::string& key) {
   const auto request = [&context, key] { return context.sink.store.remove(key); };
   return read_with_retries<s3::RemoveDone>(context, lease, "delete " + key, request);

@@ -68,6 +68,8 @@ Task<JobResult<std::optional<Bytes>>> get_object(QueueContext& context, Lease& l
 Task<JobResult<std::optional<std::uint64_t>>> head_object(QueueContext& context, Lease& lease,
                                                           const std::string& key,
                                                           Interruptible at_once = Interruptible::no);
+Task<JobResult<std::optional<Bytes>>> get_object_range(QueueContext& context, Lease& lease,
+                                                       const std::string& key, s3::ByteRange range);
 Task<JobResult<s3::RemoveDone>> remove_object(QueueContext& context, Lease& lease, const std::string& key);
 
 // What a PUT does if its key exists. `overwrite_as_owner` and `end_run` send a conditional PUT. If the store

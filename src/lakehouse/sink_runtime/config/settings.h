@@ -108,6 +108,9 @@ struct NodeSettings {
   // How many bytes of a table's files maintenance rewrites in a day to fill columns, unless an operator asks.
   // No variable sets it; tests lower it.
   std::uint64_t fill_bytes_per_day = 16ULL << 30;
+  // How many bytes of replaced files a latest table of any size may have. No variable sets it; tests lower
+  // it.
+  std::uint64_t replaced_bytes_allowed = 10ULL << 30;
   std::string instance;  // this node's name in the sink's lease rows; never blank
   CrashPoint crash_at = CrashPoint::never;
   Bounds bounds = {};

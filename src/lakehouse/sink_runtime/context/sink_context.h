@@ -104,6 +104,7 @@ struct SinkContext {
   // Lets only one queue at a time hold recovery data from a tenant's bucket; see acquire_recovery_permit().
   AsyncSemaphore recoveries{executor, 1};
   std::uint64_t checkpoint_bytes = 0;  // memory for offsets loaded from checkpoints, summed over the queues
+  std::uint64_t unswept_latest_bytes = 0;  // of the objects that refreshes of latest tables have replaced
   std::int64_t started_at_us = executor.clock().wall_us();
   // The tenant's Avro, Protobuf and JSON schemas, shared with the readers of its lake. It has a registry
   // client if the sink's settings name a schema registry.
@@ -193,6 +194,18 @@ struct MaintenanceSchedule {
   enum class Rebuild : std::uint8_t { no, due, failed } rebuild = Rebuild::no;
 };
 
+// What the keeper of a queue's table of latest rows (latest/keeper.h) and the queue's other tasks tell each
+// other. The initial values are those that are safe while nothing is known.
+struct LatestProgress {
+  std::int64_t needs_history_from = 0;  // log time; the history table should keep the later records
+  // No object of the latest table has a row of the erasures up to this index of the log.
+  std::uint64_t erased_index = 0;
+  bool is_busy = true;  // it has work left, even if the queue is deleted
+  // The location of its committed metadata, or empty if it has none; and the same as Glue was last seen to
+  // have it.
+  std::optional<std::string> table = {}, table_in_glue = {};
+};
+
 // The state that a sink keeps for one queue on this node.
 struct QueueContext {
   QueueContext(SinkContext& parent, std::string name)
@@ -241,6 +254,7 @@ struct QueueContext {
   // The ids of the columns in which windows have had a value since the last pass of maintenance began. Set
   // only while that pass may end an erasure.
   std::optional<std::set<int>> fields_with_values;
+  LatestProgress latest;
   bool maintenance_wanted = false;  // makes the next maintenance of the table start at once
   MaintenanceSchedule schedule{.pass_at_us = now_us() + sink.node.maintenance_interval_us};
   // Monotonic time since which maintenance has been unable to fetch some schemas from a schema registry that

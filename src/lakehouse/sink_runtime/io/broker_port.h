@@ -14,6 +14,7 @@
 #include "base/ids.h"
 #include "base/unique_function.h"
 #include "machine/commands/commands.h"
+#include "machine/model/checked_tables.h"
 #include "query/appends.h"
 #include "sink_format/model/records.h"
 
@@ -204,6 +205,12 @@ class BrokerPort {
   // Returns, without blocking, the types that producers have announced for the queue's payloads
   // (lake/announcement.h), from the applied state: at most 1,000 documents, and about 4 MiB.
   virtual std::vector<std::string> announced_types(const std::string& /*queue*/) const { return {}; }
+  // Returns, without blocking, what sources have found of the tables that they send to the queue.
+  virtual std::vector<machine::CheckedTable> checked_tables(const std::string& /*queue*/) const { return {}; }
+  // Returns, without blocking, a row of the sink's KV namespace from the applied state.
+  virtual std::optional<machine::KvFound> applied_row(const std::string& /*key*/) const {
+    return std::nullopt;
+  }
   // Returns, without blocking, whether every node runs this release (machine/model/upgrade.h).
   virtual bool upgrade_complete() const { return true; }
 };

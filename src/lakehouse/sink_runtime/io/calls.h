@@ -48,6 +48,10 @@ class BrokerCalls {
   std::vector<std::string> announced_types(const std::string& queue) const {
     return port_.announced_types(queue);
   }
+  std::vector<machine::CheckedTable> checked_tables(const std::string& queue) const {
+    return port_.checked_tables(queue);
+  }
+  std::optional<machine::KvFound> applied_row(const std::string& key) const { return port_.applied_row(key); }
   bool upgrade_complete() const { return port_.upgrade_complete(); }
   Executor& executor() { return executor_; }
 

@@ -86,6 +86,22 @@ BOOST_DESCRIBE_STRUCT(ColumnsStatus, (),
 // Fills in what follows from the pointer: all but the last two members.
 ColumnsStatus describe_columns(const Committed& pointer);
 
+// `building` until it is first published, and `waiting` while readers keep an earlier snapshot. It is
+// `stopped` if its source is gone, and `refused` if it cannot be made.
+BOOST_DEFINE_FIXED_ENUM_CLASS(LatestPhase, std::uint8_t, building, current, waiting, stopped, refused, failed)
+
+// A queue's table of latest rows, as its owner last saw it.
+struct LatestStatus {
+  LatestPhase phase = LatestPhase::building;
+  bool healthy = true;      // false if it needs an operator, or has failed
+  std::string reason = {};  // why it is not `current`, with any remedy
+  // The published table is the result of the messages before this log time, in µs.
+  std::optional<std::int64_t> complete_through = {};
+  std::int64_t interval_us = 0;  // the expected time between two refreshes
+  std::uint64_t keyless = 0;     // messages that lack the key
+};
+BOOST_DESCRIBE_STRUCT(LatestStatus, (), (phase, healthy, reason, complete_through, interval_us, keyless))
+
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
   QueueState state = QueueState::claiming;
@@ -119,6 +135,7 @@ struct QueueRow {
   std::optional<TableStatus> table;  // unset if Iceberg tables are off, or nothing is committed yet
   std::optional<GlueStatus> glue;    // unset unless the queue has a table and AWS Glue is configured
   std::optional<MaintenanceStatus> maintenance;  // unset if table maintenance is turned off
+  std::optional<LatestStatus> latest;            // unset if the queue is to have no such table
   std::vector<std::string> missing_files;        // keys of some files of the table that are not in the bucket
   std::uint64_t misfits = 0;    // values stored as NULL because they did not fit the type of their column
   std::uint64_t undecoded = 0;  // binary values that were stored without decoded JSON

@@ -304,7 +304,7 @@ S3Error as_store_error(const Error& error) {
 class DirectoryStore final : public ObjectStore {
  public:
   DirectoryStore(ClientSettings settings, disk::Disk& disk)
-      : settings_(std::move(settings)), files_(disk, settings_.bucket) {}
+      : settings_(std::move(settings)), disk_(disk), files_(disk, settings_.bucket) {}
 
   void put(std::string key, std::shared_ptr<const Bytes> body, PutOptions options,
            Done<PutDone> done) override {
@@ -328,6 +328,10 @@ class DirectoryStore final : public ObjectStore {
   void remove(std::string key, Done<RemoveDone> done) override {
     submit("delete", key, std::move(done), [=, this] { return files_.remove(key); });
   }
+  std::optional<std::uint64_t> volume_bytes() override {
+    const auto volume = disk_.volume(settings_.bucket);
+    return volume ? std::optional(volume->total_bytes) : std::nullopt;
+  }
   void cancel() override { calls_.cancel(); }
   void cancel_keys(const std::vector<std::string>& prefixes) override { calls_.cancel_keys(prefixes); }
 
@@ -347,6 +351,7 @@ class DirectoryStore final : public ObjectStore {
   }
 
   const ClientSettings settings_;
+  disk::Disk& disk_;
   ObjectFiles files_;
   CallQueue calls_{settings_};
 };

@@ -1,0 +1,12 @@
+queen_add_module(latest
+  backlog.cc
+  file_merge.cc
+  keeper.cc
+  plan.cc
+  publish.cc
+  refresh.cc
+  situation.cc
+  sweep.cc
+  table_rows.cc
+  workspace.cc)
+target_link_libraries(queen_latest PUBLIC queen_latest_format queen_table)

@@ -1,0 +1,122 @@
+#include "latest/file_merge.h"
+
+#include "base/invariant.h"
+
+namespace queen::latest {
+
+Status FileMerge::open() {
+  is_open_ = true;
+  if (parts_.file.empty()) return {};
+
+  auto labels = RowDecoder::open(parts_.layout, parts_.file,
+                                 parts_.is_removed ? RowDecoder::Part::labels : RowDecoder::Part::keys);
+  if (!labels) return std::move(labels).error();
+  old_rows_ = labels_.emplace(*std::move(labels)).rows();
+  return next_old_row();
+}
+
+Status FileMerge::next_old_row() {
+  if (old_index_ == old_rows_) return {};
+  const auto row = labels_->read(old_index_);
+  if (!row) return row.error();
+  old_row_ = *row;
+  return {};
+}
+
+bool FileMerge::is_delta_full() const {
+  return delta_ &&
+         (delta_->rows() >= parts_.delta_rows_max || delta_->stored_bytes() >= parts_.delta_bytes_max);
+}
+
+Result<bool> FileMerge::step(std::uint64_t bytes) {
+  constexpr std::uint64_t kBytesOfAKey = 16;
+  if (!is_open_)
+    if (const Status opened = open(); !opened) return opened.error();
+
+  for (std::uint64_t done = 0; done < bytes && !is_delta_full();) {
+    const auto next = parts_.changes.peek();
+    if (!next) return next.error();
+    if (parts_.changes.is_fetch_due()) return true;
+    const Change* change = *next != nullptr && (!parts_.end || (*next)->key < *parts_.end) ? *next : nullptr;
+
+    // The old rows before the change, or all that are left.
+    if (change == nullptr && !parts_.is_removed) add_run(kOldInput, old_index_, old_rows_ - old_index_);
+    if (change == nullptr && !parts_.is_removed) old_index_ = old_rows_;
+    while (old_index_ < old_rows_ && (change == nullptr || old_row_.key < change->key)) {
+      if ((done += kBytesOfAKey) > bytes) return false;
+      const bool is_removed = parts_.is_removed && parts_.is_removed(old_row_);
+      has_changed_ = has_changed_ || is_removed;
+      add_run(kOldInput, old_index_++, is_removed ? 0 : 1);
+      if (const Status read = next_old_row(); !read) return read.error();
+    }
+
+    is_done_ = change == nullptr;
+    if (is_done_) return true;
+
+    const bool replaces = old_index_ < old_rows_ && old_row_.key == change->key;
+    if (const Status applied = apply(*change, replaces); !applied) return applied.error();
+    done += sizeof(Change) + change->fields.size() + change->payload.size();
+    parts_.changes.pop();
+  }
+  return is_delta_full();
+}
+
+Status FileMerge::apply(const Change& change, bool replaces) {
+  const auto is_removed = [this](const Change& row) { return parts_.is_removed && parts_.is_removed(row); };
+
+  if (!change.is_delete && !is_removed(change)) {
+    Change row = change;
+    Bytes storage;
+    if (!change.unchanged.empty() && replaces && !is_removed(old_row_)) {
+      if (!whole_rows_) {
+        auto decoder = RowDecoder::open(parts_.layout, parts_.file, RowDecoder::Part::whole);
+        if (!decoder) return std::move(decoder).error();
+        whole_rows_.emplace(*std::move(decoder));
+      }
+      const auto before = whole_rows_->read(old_index_);
+      if (!before) return before.error();
+      row = completed(change, *before, storage);
+    }
+
+    if (!delta_) {
+      auto writer = lake::PlainWriter::open(parts_.layout.schema());
+      if (!writer) return std::move(writer).error();
+      delta_ = *std::move(writer);
+    }
+    add_run(kDeltaInput, delta_->rows(), 1);
+    if (Status added = delta_->add(parts_.encoder.encode(row)); !added) return added;
+    has_changed_ = true;
+  }
+
+  if (!replaces) return {};
+  has_changed_ = true;
+  ++old_index_;
+  return next_old_row();
+}
+
+void FileMerge::add_run(std::uint32_t input, std::uint64_t first, std::uint64_t rows) {
+  if (rows == 0) return;
+  std::vector<lake::RowRun>& runs = merged_.runs;
+  if (runs.empty() || runs.back().input != input || runs.back().first + runs.back().rows != first)
+    runs.push_back({.input = input, .first = first});
+  runs.back().rows += rows;
+  merged_.rows += rows;
+}
+
+Result<MergedRows> FileMerge::take_rows() {
+  MergedRows merged = std::exchange(merged_, {});
+  const std::uint64_t new_rows = delta_ ? delta_->rows() : 0;
+  INVARIANT(new_rows <= merged.rows && merged.rows - new_rows <= old_rows_, "{} rows come from nowhere",
+            merged.rows);
+
+  if (delta_) {
+    auto delta = std::exchange(delta_, nullptr)->finish();
+    if (!delta) return std::move(delta).error();
+    merged.delta = *std::move(delta);
+  }
+  merged.estimated_bytes = merged.delta.size() + parts_.file.size() * (merged.rows - new_rows) /
+                                                     std::max<std::uint64_t>(old_rows_, 1);
+  return merged;
+}
+
+}  // namespace queen::latest

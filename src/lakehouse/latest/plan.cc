@@ -1,0 +1,274 @@
+#include "latest/plan.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "base/invariant.h"
+#include "latest_format/shapes.h"
+
+namespace queen::latest {
+namespace {
+
+using Phase = sink::LatestPhase;
+
+// A node's sink registers a moment after its routes are served, and no retention is that quick.
+constexpr std::int64_t kRegistrationUs = 10 * kSecondUs;
+
+class Planner {
+ public:
+  Planner(const Situation& situation, const Table& table)
+      : in_(situation), history_(situation.history.pointer), table_(table) {}
+
+  Plan run() {
+    if (!is_wanted()) {
+      if (table_.is_on()) plan_.action = Plan::Action::turn_off;
+      return plan_;
+    }
+
+    plan_.status.emplace();
+    plan_.needs_history_from = working() != nullptr ? working()->through : 0;
+    if (working() != nullptr) plan_.status->keyless = working()->keyless;
+    if (is_readable()) plan_.status->complete_through = table_.pointer->through;
+
+    const bool has_range = key() == KeyKind::source ? choose_range_of_source() : choose_range_of_messages();
+    if (has_range && choose_start()) choose_action();
+    return plan_;
+  }
+
+ private:
+  const Version* working() const { return table_.state ? &table_.state->working : nullptr; }
+  bool is_readable() const { return table_.is_on() && !table_.pointer->table.empty(); }
+  KeyKind key() const { return in_.request ? in_.request->key : KeyKind::source; }
+
+  bool report(Phase phase, bool is_healthy, std::string reason) {
+    plan_.status->phase = phase == Phase::waiting && !is_readable() ? Phase::building : phase;
+    plan_.status->healthy = is_healthy;
+    plan_.status->reason = std::move(reason);
+    return false;
+  }
+
+  // Without a request, a source's table gets one if the lake has all that it needs, and keeps it.
+  bool is_wanted() const {
+    if (history_.dropped || (table_.is_on() && in_.policy.drop_before > table_.pointer->began_at))
+      return false;
+    if (in_.request) return in_.request->enabled;
+    if (table_.is_on()) return table_.pointer->definition.key == KeyKind::source;
+
+    const auto is_whole = [this](const machine::CheckedTable& source) {
+      return !why_history_lacks({.key = KeyKind::source, .from = source.copied_from});
+    };
+    return in_.is_on_for_sources && std::ranges::any_of(in_.sources, is_whole);
+  }
+
+  // Returns why the history table cannot make the table from its beginning, or nullopt if it can.
+  std::optional<std::string> why_history_lacks(const Definition& definition) const {
+    if (definition.key == KeyKind::source && definition.from == 0)
+      return "the source has not copied all rows";
+    if (std::max(history_.expired_before, in_.policy.drop_before) > definition.from)
+      return "they have expired from the history table";
+    if (definition.key == KeyKind::source && in_.mirrored_from - kRegistrationUs > definition.from)
+      return "the source is older than the lake";
+    return std::nullopt;
+  }
+
+  // The following functions set the definition and `to`, and whether a version at that time may be published.
+  // They return false if there is nothing to aim at.
+
+  bool choose_range_of_messages() {
+    plan_.definition = {.key = key(),
+                        .pointers = in_.request->pointers,
+                        .requested_at = in_.request->requested_at,
+                        .from = in_.policy.drop_before};
+    plan_.to = in_.history.complete_through;
+    plan_.publishes = true;
+    return true;
+  }
+
+  bool choose_range_of_source() {
+    if (in_.sources.empty()) {
+      plan_.needs_history_from = INT64_MAX;
+      return report(Phase::stopped, true, "no source sends a table to the queue");
+    }
+    if (in_.sources.size() > 1) {
+      const bool is_expected = in_.request || table_.is_on();
+      if (!is_expected) plan_.needs_history_from = INT64_MAX;
+      return report(
+          Phase::refused, !is_expected,
+          fmt::format("the queue has the events of several tables, such as {} and {}; give each a queue "
+                      "of its own",
+                      in_.sources[0].table, in_.sources[1].table));
+    }
+
+    const machine::CheckedTable& source = plan_.source.emplace(in_.sources.front());
+    plan_.definition = {.table = source.table, .requested_at = in_.request ? in_.request->requested_at : 0};
+    const std::int64_t limit = std::min(in_.history.complete_through, source.checked_before);
+    const bool may_follow_copy = source.is_being_copied && limit > source.copied_from;
+
+    // A period that has ended is still published first, or frequent repairs would hold the table back for
+    // good.
+    const auto period =
+        std::ranges::find_last_if(source.periods, [&](const auto& one) { return one.from <= limit; });
+    if (!period.empty() && aim_at(period.front(), limit) && !(may_follow_copy && has_reached_aim()))
+      return true;
+
+    plan_.publishes = false;
+    plan_.definition.from = source.copied_from;
+    plan_.to = limit;
+    return may_follow_copy || report(Phase::waiting, true, why_source_waits());
+  }
+
+  // Returns false if the working version is beyond the period.
+  bool aim_at(const machine::WholePeriod& period, std::int64_t limit) {
+    plan_.definition.from = period.copied_from;
+    plan_.to = std::min(period.to, limit);
+    plan_.publishes = true;
+    if (working() == nullptr) return true;
+    if (continues()) return working()->through <= period.to;
+
+    // After a restore of the broker, the version may be of a copy that the source no longer knows.
+    const std::int64_t from = working()->definition.from;
+    return from <= period.copied_from || from > plan_.source->copied_from;
+  }
+
+  bool has_reached_aim() const {
+    return continues() && working()->through >= plan_.to && (table_.state->is_published || blocking_gap());
+  }
+
+  std::string why_source_waits() const {
+    if (plan_.source->is_being_copied) return "the source is copying the table";
+    return plan_.source->is_in_doubt ? "the source is checking a change of the table"
+                                     : "the lake has yet to get the messages that the source has checked";
+  }
+
+  // A request from before a restore of the broker is no new one.
+  bool has_same_definition() const {
+    if (!table_.is_on()) return false;
+    Definition present = table_.pointer->definition;
+    present.requested_at = std::min(present.requested_at, plan_.definition.requested_at);
+    return present == plan_.definition;
+  }
+  bool continues() const { return working() != nullptr && table_.damage.empty() && has_same_definition(); }
+
+  // Returns false if the table is damaged, and only an operator may give up its rows.
+  bool choose_start() {
+    plan_.begins_anew = !continues();
+    if (!plan_.begins_anew) {
+      plan_.definition = working()->definition;
+      plan_.from = working()->through;
+      plan_.gap = gap_since_last_refresh();
+      return true;
+    }
+
+    plan_.from = plan_.needs_history_from = plan_.definition.from;
+    const auto lacking = why_history_lacks(plan_.definition);
+    const bool is_requested = key() != KeyKind::source;
+    if (lacking)
+      plan_.gap = {.noticed_at = is_requested ? plan_.definition.requested_at : in_.history.now,
+                   .reason = *lacking};
+    if (!has_same_definition()) return true;
+
+    const bool may_revive_rows = in_.has_erasures && (key() == KeyKind::key || key() == KeyKind::pointers);
+    if (!lacking && !may_revive_rows) return true;
+    return report(Phase::failed, false,
+                  fmt::format("{}; a rebuild {}; restore the object, or {}", table_.damage,
+                              lacking ? "would lack messages, because " + *lacking
+                                      : "could bring back an older row of an erased key",
+                              is_requested ? "run `queenctl lake latest --rebuild`" : "resync the table"));
+  }
+
+  std::optional<Gap> gap_since_last_refresh() const {
+    if (history_.expired_before > plan_.from)
+      return Gap{.noticed_at = in_.history.now, .reason = "they have expired from the history table"};
+    if (in_.policy.repair_at != table_.pointer->repair_at && history_.t_end > plan_.from)
+      return Gap{.noticed_at = in_.history.now,
+                 .reason = "a repair may have removed them from the history table"};
+    return std::nullopt;
+  }
+
+  // Returns a gap that keeps the version from being published.
+  std::optional<Gap> blocking_gap() const {
+    // Who asks for a table of messages takes the history as it is.
+    const bool is_source = key() == KeyKind::source;
+    const Request request = in_.request.value_or(Request());
+    const std::int64_t accepted_at = std::max(request.acknowledged_at, is_source ? 0 : request.requested_at);
+
+    std::vector<Gap> gaps;
+    if (plan_.gap) gaps.push_back(*plan_.gap);
+    if (continues() && working()->gap) gaps.push_back(*working()->gap);
+    if (is_source && plan_.source->differs_at > plan_.definition.from)
+      gaps.push_back({.noticed_at = plan_.source->differs_at, .reason = "rows have changed without events"});
+
+    // An acknowledgment from before the table began was not about it.
+    const std::int64_t began_at = table_.is_on() ? table_.pointer->began_at : in_.history.now;
+    for (const Loss& loss : in_.losses)
+      if (loss.gap.noticed_at > plan_.definition.from && loss.acknowledged_at < began_at)
+        gaps.push_back(loss.gap);
+
+    const auto found =
+        std::ranges::find_if(gaps, [&](const Gap& gap) { return gap.noticed_at > accepted_at; });
+    return found != gaps.end() ? std::optional(*found) : std::nullopt;
+  }
+
+  void choose_action() {
+    plan_.to = std::max(plan_.to, plan_.from);
+    const bool has_messages = plan_.to > plan_.from && history_.t_end > plan_.from;
+    const ShapeOrigin origin{.source = plan_.source ? &*plan_.source : nullptr, .history = &history_};
+    const bool is_current = !plan_.begins_anew && !has_messages && working()->shape_basis == basis_of(origin);
+
+    if (const auto gap = blocking_gap()) {
+      plan_.publishes = false;
+      report(Phase::waiting, false,
+             fmt::format("messages are missing, because {}; {}accept that with `queenctl lake acknowledge`",
+                         gap->reason, plan_.source ? "resync the table, or " : ""));
+    } else if (history_.unreported_from) {
+      plan_.publishes = false;
+      report(Phase::waiting, true, "the sink is looking for messages that were lost in a restore");
+    } else if (plan_.source && (plan_.source->is_being_copied || plan_.source->is_in_doubt)) {
+      report(Phase::waiting, true, why_source_waits());
+    } else if (plan_.begins_anew || !is_readable()) {
+      report(Phase::waiting, true, "the table is being built from the history table");
+    } else {
+      report(Phase::current, true, "");
+    }
+
+    if (!is_current || (plan_.publishes && !table_.state->is_published)) {
+      plan_.action = Plan::Action::refresh;
+    } else if (plan_.publishes) {
+      plan_.status->complete_through = plan_.to;
+    }
+  }
+
+  const Situation& in_;
+  const sink::Committed& history_;
+  const Table& table_;
+  Plan plan_;
+};
+
+}  // namespace
+
+Plan plan_for(const Situation& situation, const Table& table) {
+  INVARIANT(table.state.has_value() == table.is_on() || !table.damage.empty(),
+            "a table is on without a state");
+  return Planner(situation, table).run();
+}
+
+std::int64_t refresh_interval_us(const Pointer& pointer, const Allowance& allowance) {
+  std::uint64_t allowed = std::max(allowance.bytes_for_any_table, 4 * pointer.stored_bytes);
+  if (allowance.volume_bytes) {
+    // A table takes half of what the others leave, so a small one always finds room beside large ones.
+    const std::uint64_t shared = *allowance.volume_bytes / 10;
+    allowed = std::min(allowed, (shared - std::min(shared, allowance.unswept_by_other_tables)) / 2);
+  }
+
+  // A refresh may replace every file.
+  if (pointer.unswept_bytes() + pointer.stored_bytes >= allowed) return allowance.grace_us;
+
+  // Refreshes are spread evenly, or the allowance would be used up in a burst.
+  const double share =
+      static_cast<double>(pointer.last_replaced_bytes) / static_cast<double>(allowed - pointer.stored_bytes);
+  const std::int64_t kept_us = allowance.grace_us + allowance.grace_us / kMarksPerGrace;
+  return std::min(allowance.grace_us, static_cast<std::int64_t>(share * static_cast<double>(kept_us)));
+}
+
+}  // namespace queen::latest

@@ -1,0 +1,101 @@
+#include "latest/refresh.h"
+
+#include "base/invariant.h"
+#include "latest/table_rows.h"
+
+namespace queen::latest {
+namespace {
+
+// A new version keeps the columns of a source's table, so that its decimals do not lose digits at each
+// repair.
+Version first_version(const Plan& plan, const Version& former) {
+  Version version{.definition = plan.definition, .through = plan.from};
+  if (plan.source && former.shape && former.shape->kind == RowKind::source) version.shape = former.shape;
+  return version;
+}
+
+Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backlog& backlog,
+                                  const ShapeOrigin& origin, const OpenErasures& erasures, int new_shape,
+                                  std::int64_t now) {
+  ShapeFinder shapes(version.definition, origin, version.shape);
+  ChangeReader reader(version.definition, shapes.kind());
+  SortedChanges changes(work);
+  Outcome<void> done = co_await changes.collect(backlog, erasures, reader, shapes);
+
+  if (done) {
+    RowEdits edits{.changes = changes, .next = shapes.finish(new_shape)};
+    if (!reader.removals().empty())
+      edits.is_removed = [&reader](const Change& row) { return reader.removals().covers(row); };
+
+    auto files = co_await edit_rows(work, version, edits);
+    if (files) {
+      version.files = *std::move(files);
+      version.shape = edits.next.shape;
+    } else {
+      done = std::unexpected(std::move(files.error()));
+    }
+  }
+  co_await changes.remove_runs();
+
+  version.keyless += reader.keyless();
+  if (reader.undecoded() > 0)
+    version.gap = Gap{.noticed_at = now,
+                      .reason =
+                          "their schema was unknown; `queenctl lake decode` and then `queenctl lake latest "
+                          "--rebuild` bring them back"};
+  co_return done;
+}
+
+}  // namespace
+
+Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, const History& history,
+                               const OpenErasures& erasures, int last_shape) {
+  Version version = plan.begins_anew ? first_version(plan, state.working) : state.working;
+  INVARIANT(version.through == plan.from && plan.to <= std::max(history.complete_through, plan.from),
+            "a version through {} would get the messages from {} to {}", version.through, plan.from, plan.to);
+  const std::int64_t known_gap_at = version.gap ? version.gap->noticed_at : 0;
+
+  const Outcome<Backlog> backlog = co_await find_backlog(work, history.pointer, plan.from, plan.to);
+  if (!backlog) co_return std::unexpected(backlog.error());
+  if (backlog->omits_files)
+    version.gap = Gap{.noticed_at = history.now, .reason = "the history table omits files"};
+
+  const ShapeOrigin origin{.source = plan.source ? &*plan.source : nullptr, .history = &history.pointer};
+  Outcome<void> done = co_await work.reserve_memory(edit_memory_bytes(work, version, backlog->bytes()));
+  if (done)
+    done = co_await apply_backlog(work, version, *backlog, origin, erasures, last_shape + 1, history.now);
+  if (!done) co_return std::unexpected(std::move(done.error()));
+
+  // The plan knows neither where the backlog ends nor the gaps that have shown in it.
+  const bool has_new_gap = version.gap && version.gap->noticed_at > known_gap_at;
+  const bool publishes = plan.publishes && backlog->to == plan.to && !has_new_gap;
+  if (plan.gap && !has_new_gap) version.gap = *plan.gap;
+  version.through = backlog->to;
+  version.shape_basis = basis_of(origin);
+
+  if (state.is_published) state.held = std::move(state.working);
+  if (publishes) state.held.reset();
+  state.working = std::move(version);
+  state.is_published = publishes;
+  co_return state;
+}
+
+Task<Outcome<State>> erased(Workspace& work, State state, const OpenErasures& erasures) {
+  for (Version* version : {&state.working, state.held ? &*state.held : nullptr}) {
+    if (version == nullptr || version->files.empty()) continue;
+    const auto reserved = co_await work.reserve_memory(edit_memory_bytes(work, *version, 0));
+    if (!reserved) co_return std::unexpected(reserved.error());
+
+    SortedChanges none(work);
+    const RowEdits edits{
+        .changes = none,
+        .is_removed = [&erasures](const Change& row) { return erasures.covers(row.partition, row.ts); },
+        .next = {.shape = *version->shape}};
+    auto files = co_await edit_rows(work, *version, edits);
+    if (!files) co_return std::unexpected(std::move(files.error()));
+    version->files = *std::move(files);
+  }
+  co_return state;
+}
+
+}  // namespace queen::latest

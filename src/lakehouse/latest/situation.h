@@ -1,0 +1,73 @@
+// What the broker knows that bears on a queue's latest table. Times are log times in µs.
+#pragma once
+
+#include <boost/unordered/unordered_flat_map.hpp>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "latest_format/documents.h"
+#include "sink_runtime/context/sink_context.h"
+
+namespace queen::latest {
+
+// How far the history table is.
+struct History {
+  sink::Committed pointer = {};
+  std::int64_t complete_through = 0, now = 0;
+};
+
+// Messages that never reached the history table.
+struct Loss {
+  Gap gap;
+  std::int64_t acknowledged_at = 0;  // by `queenctl lake acknowledge`; 0 if not all of them are
+};
+
+struct Situation {
+  History history = {};
+  std::optional<Request> request = {};
+  std::vector<machine::CheckedTable> sources = {};
+  bool is_on_for_sources = false;  // without a request
+  sink::TablePolicy policy = {};
+  std::int64_t mirrored_from = 0;  // older messages may have left the log uncounted
+  std::vector<Loss> losses = {};
+  bool has_erasures = false;  // at any stage
+};
+
+// Reads this node's applied state, which costs no call.
+Situation applied_situation(sink::QueueContext& context, const History& history);
+// Reads the sink's rows from the leader, so that it has every loss up to `history`. What a source has checked
+// may be older, which only holds a table back.
+Task<sink::JobResult<Situation>> current_situation(sink::QueueContext& context, History history);
+
+// The erasures whose messages the history table may still have.
+class OpenErasures {
+ public:
+  // Read them in the same step of the executor as `history`. An erasure that has ended is then not in its
+  // files.
+  OpenErasures(sink::QueueContext& context, const sink::Committed& history);
+
+  // Every erasure up to this index of the log is among these, or has ended.
+  std::uint64_t index() const { return index_; }
+  // Returns whether one of these is above `index`.
+  bool has_any_after(std::uint64_t index) const { return newest_index_ > index; }
+  // The same rule as in the history table (maintenance/erase_job.h).
+  bool covers(std::string_view partition, std::int64_t ts) const;
+
+ private:
+  struct Times {
+    std::int64_t before = 0, requested_at = 0;
+  };
+  struct NameHash : std::hash<std::string_view> {
+    using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
+  };
+
+  std::uint64_t index_ = 0, newest_index_ = 0;
+  boost::unordered_flat_map<std::string, Times, NameHash, std::equal_to<>> by_partition_;
+  std::vector<sink::AbandonedSpan> abandoned_;
+};
+
+// Returns the index of the log's last erasure, of any queue.
+std::uint64_t last_erasure_index(sink::QueueContext& context);
+
+}  // namespace queen::latest
