@@ -37,7 +37,8 @@ bool converts_alike(Column one, Column other) {
     column->fields.clear();
     if (!column->inferred) continue;
     column->inferred->held = {};
-    column->inferred->narrowest = 0;
+    column->inferred->narrowest = column->inferred->widest = 0;
+    column->inferred->omitted_keys = lake::OmittedKeys::none;
   }
   return one == other;
 }
