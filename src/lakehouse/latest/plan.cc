@@ -219,7 +219,7 @@ class Planner {
     if (const auto gap = blocking_gap()) {
       plan_.publishes = false;
       report(Phase::waiting, false,
-             fmt::format("messages are missing, because {}; {}accept that with `queenctl lake acknowledge`",
+             fmt::format("messages are missing, because {}; {}accept that with `queenctl lake ack-loss`",
                          gap->reason, plan_.source ? "resync the table, or " : ""));
     } else if (history_.unreported_from) {
       plan_.publishes = false;

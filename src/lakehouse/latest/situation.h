@@ -20,7 +20,7 @@ struct History {
 // Messages that never reached the history table.
 struct Loss {
   Gap gap;
-  std::int64_t acknowledged_at = 0;  // by `queenctl lake acknowledge`; 0 if not all of them are
+  std::int64_t acknowledged_at = 0;  // by `queenctl lake ack-loss`; 0 if not all of them are
 };
 
 struct Situation {
