@@ -24,7 +24,7 @@ namespace queen::lake {
 // Passes each record of the window to the extractor.
 using TrialConversion = FunctionRef<void(Extractor&)>;
 
-// `inferred` is infer_columns(current, survey), and `survey` has checked the types of `current`. Returns
+// `inferred` is infer_columns(current, survey), and `survey` has expected `current`. Returns
 // `inferred`, or else valid columns that can follow `current`.
 Columns with_room_for_misfits(const Columns& current, const Columns& inferred, const Survey& survey,
                               TrialConversion convert_window);

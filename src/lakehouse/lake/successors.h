@@ -18,6 +18,8 @@ Columns promote_successors(const Columns& current, FunctionRef<bool(const Column
 bool has_successors(const Columns& tree);
 // Returns whether a column is hidden only because older objects have yet to be filled with it.
 bool has_unfilled_columns(const Columns& tree);
+// Returns the revision with which the newest of those began, or 0.
+int newest_unfilled_since(const Columns& tree);
 
 // Sets Column::lacks_values in the automatic columns that began after `revision`, if older objects may have
 // values for them. Returns whether there are any.

@@ -39,7 +39,7 @@ struct Shape {
   bool has_keys_of_data = false;           // most keys of one of the objects do
   std::uint64_t odd_rows = 0, last_odd_row = 0;  // those with an odd object here
   std::size_t position = SIZE_MAX;               // the lowest that its key has in an object
-  const Column* column = nullptr;                // that takes these values, if the survey checks types
+  const Column* column = nullptr;  // that is expected to take them, unless it is a leaf without checks
 
   std::uint64_t count(ValueKinds kinds = {0xFFFF}) const;
   ValueKinds kinds() const;
@@ -57,11 +57,12 @@ class Survey {
   Survey() = default;
   explicit Survey(std::optional<Announcement> announcement, TreeRules rules = TreeRules::v2);
 
-  // Checks the values that are added from now on against the types that `tree` has from schemas. Kinds do not
-  // show whether a number fits `int` or `decimal(10,2)`. `tree` must outlive those calls.
-  void check_types_of(const Columns& tree);
+  // From now on, a key that has a column in `tree` is counted however many its object has. Its values are
+  // also checked if the type is from a schema, because kinds do not show whether a number fits
+  // `decimal(10,2)`. `tree` must outlive the calls of add().
+  void expect(const Columns& tree);
   // Returns false if all values that were checked fit.
-  bool may_have_misfits() const { return may_have_misfits_ || (!checked_.empty() && !complete_); }
+  bool may_have_misfits() const { return may_have_misfits_; }
 
   // `json` is untrusted. Only an object counts. Of one in Kafka Connect's envelope, the schema counts
   // instead.
@@ -90,7 +91,7 @@ class Survey {
   void add_members(JsonScanner& scanner, Shape& shape, int depth);
   Shape* member_of(Shape& shape, std::string_view key, std::size_t keys_max);
   Shape* part_of(std::unique_ptr<Shape>& part, const Column* column);
-  const Column* column_of_member(const Shape& shape, std::string_view key);
+  const Column* field_for(const Shape& shape, std::string_view key) const;
   void check_type(const Column& column, ValueKind kind, const JsonValue& value);
   bool take_path();
 
@@ -103,7 +104,7 @@ class Survey {
   std::size_t paths_ = 0;
   bool complete_ = true;
 
-  std::span<const Column> checked_;  // empty unless a column has its type from a schema
+  std::span<const Column> expected_;
   bool may_have_misfits_ = false;
 
   std::vector<Column> schemas_;

@@ -112,6 +112,7 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
   const auto announcements = draft.context.sink.calls.announced_types(draft.context.queue);
   const auto census =
       std::make_shared<Census>(lake::Survey(lake::parse_announcements(announcements)), 0, true);
+  census->survey.expect(draft.pointer.columns);
 
   const DamageHandler skip = [&census](const LiveFile& file) {
     census->is_of_whole_table = false;

@@ -275,6 +275,7 @@ class Maintainer::Pass {
   // then. Called after maintenance has found nothing to do.
   Task<void> become_idle(Draft& draft) {
     if (!from_.queue_missing || !job_.sink.unit.all_queues || state_.idle_until != 0) co_return;
+    if (owner_.context_.latest.is_busy) co_return;
     const bool requested = repairs() || std::max({policy_.drop_before, policy_.compact_before,
                                                   policy_.decode_at}) > from_.complete_through;
     if (requested || !error_.empty() || !owner_.context_.row.missing_files.empty()) co_return;
@@ -320,7 +321,9 @@ class Maintainer::Pass {
   Task<JobResult<void>> survey_older_rows(Draft& draft, FileFilter is_outdated, bool requested) {
     const lake::Columns& columns = draft.pointer.columns;
     if (!columns.automatic || columns.rules == lake::TreeRules::v1) co_return {};
-    const int unfilled_before = std::max(columns.fill_before, columns.refill_before);
+    // The type of a column that is hidden until it is filled may be a guess from one window.
+    const int unfilled_before =
+        std::max({columns.fill_before, columns.refill_before, lake::newest_unfilled_since(columns)});
     const std::uint64_t unplaced = draft.pointer.misfits.unplaced_rows(),
                         known = state_.surveyed_unplaced.value_or(0);
 

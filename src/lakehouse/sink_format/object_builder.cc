@@ -104,7 +104,7 @@ lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
                        std::span<const std::string> announcements, lake::TreeRules rules,
                        const lake::Columns& columns) {
   lake::Survey survey(lake::parse_announcements(announcements), rules);
-  survey.check_types_of(columns);
+  survey.expect(columns);
   return survey_partitions(plan, plan.partitions, decoder, std::move(survey));
 }
 

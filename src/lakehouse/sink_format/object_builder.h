@@ -44,8 +44,8 @@ std::size_t object_count(const WindowPlan& plan, Layout layout);
 bool needs_message_columns(const WindowPlan& plan);
 
 // Returns what the window's keys and values show about their columns. `decoder` may be null, and stays unused
-// for the window's objects. `announcements` are those of BrokerPort::announced_types(). The survey checks the
-// types of `columns`. CPU-bound.
+// for the window's objects. `announcements` are those of BrokerPort::announced_types(). The survey expects
+// `columns`. CPU-bound.
 lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
                        std::span<const std::string> announcements, lake::TreeRules rules,
                        const lake::Columns& columns);

@@ -6,7 +6,8 @@ import pytest
 
 from ctl_runner import Ctl
 from harness import BASELINE, BINARY
-from postgres import require_version
+from latest_status import latest_of
+from postgres import require_version, resync_connector
 from source_lake import Lake
 from waiting import wait_until
 
@@ -23,7 +24,7 @@ def test_it_is_a_decimal_with_the_scale_that_was_seen_and_gets_a_successor_for_m
         CREATE TABLE t (id numeric PRIMARY KEY, amount numeric, parts numeric[]);
         INSERT INTO t VALUES (1, 9.5, '{1.25,NULL}'), (2, 100, NULL)""")
     lake = Lake(make_broker, work, database, **MAINTAINED)
-    lake.capture("t", partition_by="single")
+    lake.capture("t", partition_by="single", heartbeatSeconds=1)
     lake.wait(2)
     assert lake.query(MAXIMUM) == [(100,)]
     assert lake.types() == {"id": "DECIMAL(1,0)", "amount": "DECIMAL(4,1)", "parts": "DECIMAL(3,2)[]"}
@@ -35,6 +36,7 @@ def test_it_is_a_decimal_with_the_scale_that_was_seen_and_gets_a_successor_for_m
     assert lake.types("before.*") == lake.types()
     assert lake.types("key.*") == {"id": "DECIMAL(3,1)"}
     lake.wait_rows_of("t")
+    assert lake.latest_types() == list(lake.types().items())
     wait_until(lake.misfits, lambda paths: paths == [], interval=0.2)
 
 
@@ -50,7 +52,7 @@ def test_what_no_decimal_holds_is_a_misfit_and_leaves_the_column_a_number(make_b
     database.sql("INSERT INTO t VALUES (5, 'Infinity'), (6, 1e-36)")
     lake.wait(6)
 
-    assert lake.types() == {"id": "INTEGER", "amount": "DECIMAL(4,1)"}
+    assert lake.types() == {"id": "INTEGER", "amount": "DECIMAL(4,1)", "amount__text": "VARCHAR"}
     misfits = (
         "SELECT payload->'after'->>'amount' FROM lake.queen.events WHERE _misfits = ['/after/amount'] ORDER BY key"
     )
@@ -75,4 +77,9 @@ def test_a_string_column_of_the_last_release_stays_until_its_type_is_declared(ma
 
     Ctl(lake.broker.url(""))("lake", "alter-column", "events", "after.amount", "--type", "decimal(20,4)")
     wait_types(lake, id="INTEGER", amount="DECIMAL(20,4)", fee="DECIMAL(2,1)")
+    lake.wait_query("SELECT after.* FROM lake.queen.events ORDER BY id", database.sql("TABLE t ORDER BY id"))
+
+    # That release has not recorded when it copied the table.
+    assert latest_of(lake.broker, "events") == {}
+    resync_connector(lake.broker, "in")
     lake.wait_rows_of("t")

@@ -146,9 +146,9 @@ def test_a_key_of_a_very_wide_stray_has_its_earlier_value_once_it_gets_a_column(
     table = start(**MAINTENANCE)
     table.ctl("queue", "configure", "orders", "--sink-hold", "default")
     table.commit(*[{"m": {"a": 1}}] * 200)
-    table.commit({"m": {f"k{n}": 5 for n in range(300)}})
+    table.commit({"m": {f"k{n}": 5.5 for n in range(300)}})
     table.commit({"m": {"a": 1, "k299": 7}})
-    assert table.sql("SELECT sum(m.k299) FROM orders") == [(12,)]
+    assert table.sql("SELECT sum(m.k299) FROM orders") == [(12.5,)]
 
 
 def test_a_missing_file_holds_up_no_fill_of_the_others(start, bucket):

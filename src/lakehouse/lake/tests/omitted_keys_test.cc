@@ -30,6 +30,18 @@ TEST(OmittedKeys, AKeyOfAStrayWithTooManyIsLate) {
   EXPECT_FALSE(is_late(columns, R"({"other":{"k299":1},"top":1})"));
 }
 
+TEST(OmittedKeys, AFieldWithAColumnIsSurveyedHoweverManyKeysComeFirst) {
+  const Columns columns = after({}, {R"({"m":{"a":1}})"});
+  std::string stray = object_with(300);
+  stray.insert(stray.size() - 1, R"(,"a":7.5)");
+
+  Survey survey;
+  survey.expect(columns);
+  survey.skip_rows(1'000);
+  survey.add(fmt::format(R"({{"m":{}}})", stray));
+  EXPECT_EQ(text_of(infer_columns(columns, survey)), "m:struct<a:long a__double:double>");
+}
+
 TEST(OmittedKeys, AStrayWithKeysOfDataMakesOnlySuchKeysLate) {
   const Columns columns = with_stray(R"({"2024":1})");
   EXPECT_TRUE(is_late(columns, R"({"m":{"a":1,"b":1,"2024":1}})"));

@@ -16,7 +16,7 @@ struct Window {
 
   Columns columns_after(const Columns& current) {
     Survey survey;
-    survey.check_types_of(current);
+    survey.expect(current);
     for (const std::string& payload : plain) survey.add(payload);
     if (schema) survey.add_schema(schema_struct({schema_field("v", *schema)}), Survey::Part::value);
 

@@ -111,7 +111,8 @@ Columns with_room_for_misfits(const Columns& current, const Columns& inferred, c
   if (!inferred.automatic || inferred.rules == TreeRules::v1) return inferred;
   const bool is_changed = inferred.revision != current.revision;
   const auto disagrees = [&](const Column& schema) { return disagrees_with_schema(inferred, schema.fields); };
-  const bool is_unchecked = is_changed && survey.values() > 0 && has_types_from_schemas(inferred);
+  const bool is_unchecked =
+      ((is_changed && survey.values() > 0) || !survey.complete()) && has_types_from_schemas(inferred);
   if (!survey.may_have_misfits() && !is_unchecked && std::ranges::none_of(survey.schemas(), disagrees))
     return inferred;
 

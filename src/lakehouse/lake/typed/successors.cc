@@ -48,8 +48,17 @@ bool has_successors(const Columns& tree) {
 }
 
 bool has_unfilled_columns(const Columns& tree) {
+  return newest_unfilled_since(tree) > 0;
+}
+
+int newest_unfilled_since(const Columns& tree) {
+  int since = 0;
   Columns shown = tree;
-  return show_filled_columns(shown, [](const Column&) { return true; });
+  show_filled_columns(shown, [&since](const Column& column) {
+    since = std::max(since, column.since);
+    return true;
+  });
+  return since;
 }
 
 bool hide_new_columns(std::vector<Column>& siblings, int revision) {

@@ -28,9 +28,16 @@ void skip_value(JsonScanner& scanner) {
   scanner.value(skipped);
 }
 
+// Returns `column` if it has fields or its values are checked, and otherwise null.
+const Column* if_needed(const Column* column) {
+  return column != nullptr && (!column->is_leaf() || column->has_type_from(TypeSource::schema)) ? column
+                                                                                                : nullptr;
+}
+
 // Returns the element or the value of the column of `shape`, if that has the type `type`.
 const Column* part_column(const Shape& shape, ColumnType type) {
-  return shape.column != nullptr && shape.column->type == type ? &shape.column->fields.back() : nullptr;
+  return shape.column != nullptr && shape.column->type == type ? if_needed(&shape.column->fields.back())
+                                                               : nullptr;
 }
 
 }  // namespace
@@ -88,8 +95,8 @@ Survey::Survey(std::optional<Announcement> announcement, TreeRules rules)
       open_decimals_(announcement_ ? OpenDecimals(*announcement_) : OpenDecimals()),
       rules_(rules) {}
 
-void Survey::check_types_of(const Columns& tree) {
-  if (tree.automatic && has_types_from_schemas(tree)) checked_ = tree;
+void Survey::expect(const Columns& tree) {
+  if (tree.automatic) expected_ = tree;
 }
 
 void Survey::add(BytesView json, Part part) {
@@ -197,16 +204,16 @@ void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
 // map.
 Shape* Survey::member_of(Shape& shape, std::string_view key, std::size_t keys_max) {
   if (const auto known = shape.members.find(key); known != shape.members.end()) return &known->second;
-  if (shape.members.size() >= keys_max || key.size() >= kPointerBytesMax) {
-    const Column* map_value = part_column(shape, ColumnType::map);
-    if (!checked_.empty() && map_value == nullptr) may_have_misfits_ = true;
-    return part_of(shape.further_members, map_value);
-  }
-  if (!take_path()) return nullptr;
+  const Column* field = field_for(shape, key);
+  if (field == nullptr && (shape.members.size() >= keys_max || key.size() >= kPointerBytesMax))
+    return part_of(shape.further_members, part_column(shape, ColumnType::map));
+  if (field != nullptr && !field->handovers.empty())
+    may_have_misfits_ = true;  // the column depends on the row
+  if (field == nullptr && !take_path()) return nullptr;
 
   Shape& member = shape.members[std::string(key)];
   member.key_is_data = looks_like_data(key);
-  member.column = column_of_member(shape, key);
+  member.column = field != nullptr ? if_needed(field) : part_column(shape, ColumnType::map);
   return &member;
 }
 
@@ -218,13 +225,11 @@ Shape* Survey::part_of(std::unique_ptr<Shape>& part, const Column* column) {
   return part.get();
 }
 
-const Column* Survey::column_of_member(const Shape& shape, std::string_view key) {
-  const bool is_struct = shape.column != nullptr && shape.column->type == ColumnType::structure;
-  if (checked_.empty() || !(is_struct || &shape == &root_)) return part_column(shape, ColumnType::map);
-
-  const Column* column = automatic_column_for(is_struct ? shape.column->fields : checked_, pointer_to(key));
-  if (column != nullptr && !column->handovers.empty()) may_have_misfits_ = true;  // it depends on the row
-  return column;
+// Returns the expected column of a key of the payload or of a struct, or null.
+const Column* Survey::field_for(const Shape& shape, std::string_view key) const {
+  if (&shape == &root_) return automatic_column_for(expected_, pointer_to(key));
+  if (shape.column == nullptr || shape.column->type != ColumnType::structure) return nullptr;
+  return automatic_column_for(shape.column->fields, pointer_to(key));
 }
 
 // `value` is `null` for an object or an array.
