@@ -1,9 +1,11 @@
-"""Reads the events of a source from the lake, with DuckDB."""
+"""Reads the events of a source, and its latest tables, from the lake with DuckDB."""
+
+import functools
 
 import lake_query
-from current_rows import current_rows_query
 from harness import BINARY
 from iceberg_readers import wait_committed
+from latest_status import latest_of, wait_latest
 from postgres import put_connector, source_document, wait_phase
 from waiting import wait_until
 
@@ -44,9 +46,25 @@ class Lake:
     def misfits(self) -> list[str]:
         return [path for (path,) in self.query("SELECT DISTINCT unnest(_misfits) FROM lake.queen.events ORDER BY 1")]
 
-    def current_rows(self) -> list[tuple]:
-        return self.query(current_rows_query("lake.queen.events") + "ORDER BY ALL")
+    def latest_types(self, queue: str = "events") -> list[tuple[str, str]]:
+        return [row[:2] for row in self.query(f"DESCRIBE FROM lake.latest.{queue}")]
 
-    def wait_rows_of(self, table: str) -> None:
-        wanted = self.database.sql(f"TABLE {table} ORDER BY 1")
-        wait_until(self.current_rows, lambda rows: rows == wanted, interval=0.2, explain=self.broker.log_tail)
+    def wait_latest(self, queue: str = "events", **wanted) -> dict:
+        return wait_latest(self.broker, queue, **wanted)
+
+    def wait_rows(self, wanted: list[tuple], queue: str = "events", columns: str = "*") -> None:
+        """Waits until the latest table has these rows, in any order."""
+
+        @functools.cache
+        def rows_of(metadata: str | None) -> list[tuple] | None:
+            return metadata and self.query(f"SELECT {columns} FROM lake.latest.{queue}")
+
+        wait_until(
+            lambda: rows_of(latest_of(self.broker, queue).get("metadata")),
+            lambda rows: rows is not None and len(rows) == len(wanted) and all(row in rows for row in wanted),
+            interval=0.1,
+            explain=lambda: f"wanted: {wanted}\n{latest_of(self.broker, queue)}\n{self.broker.log_tail()}",
+        )
+
+    def wait_rows_of(self, table: str, queue: str = "events") -> None:
+        self.wait_rows(self.database.sql(f"TABLE {table}"), queue)

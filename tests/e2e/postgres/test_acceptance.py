@@ -2,18 +2,18 @@
 
 import contextlib
 import random
-import subprocess
 import time
 
 import pytest
 
 from audited_table import ITEMS, AuditedTable
 from cluster import Cluster
-from current_rows import current_rows_query
 from iceberg_readers import ICEBERG, DuckDb
+from latest_status import turn_on_latest, wait_latest_complete
 from memory import peak_data_mib
+from pgbench import PGBENCH_KEYS, pgbench, run_pgbench_for_a_second
 from placed import PlacedCluster
-from postgres import CONNECTORS, PROGRAMS, Database, Postgres, get_connector, put_connector, sink_document
+from postgres import CONNECTORS, Database, Postgres, get_connector, put_connector, sink_document
 from queue_ops import acked, configure, data_of, depth, pop_as
 from sources import Source, each_record, repeating, table
 from waiting import wait_until
@@ -170,26 +170,13 @@ def test_a_source_whose_queue_is_full_for_five_minutes_loses_nothing(broker, dat
 
 # ---- pgbench ----
 
-PGBENCH_KEYS = {"pgbench_accounts": "aid", "pgbench_branches": "bid", "pgbench_tellers": "tid"}
-
-
-def pgbench(database: Database, *options: str) -> subprocess.CompletedProcess:
-    return subprocess.run([PROGRAMS / "pgbench", *options, database.url()], capture_output=True, text=True)
-
-
-def run_pgbench_for_a_second(connection, database: Database) -> None:
-    done = pgbench(database, "--no-vacuum", "--client=4", "--rate=200", "--time=1")
-    if done.returncode != 0:
-        connection.execute("SELECT")  # raises if the server has been killed, which is the only accepted reason
-        raise AssertionError(done.stderr)
-
 
 def test_after_pgbench_and_kills_the_sink_and_the_lake_equal_the_tables(work, postgres, bucket):
     database, target = postgres.database(), postgres.create_database("target")
     assert pgbench(database, "--initialize").returncode == 0
     assert pgbench(target, "--initialize", "--init-steps=dtp").returncode == 0
     settings = bucket.settings(",".join(PGBENCH_KEYS), **ICEBERG, QUEEN_S3_COLUMNS="auto")
-    settings["QUEEN_S3_MAX_WINDOW_MS"] = "2000"
+    settings |= {"QUEEN_S3_MAX_WINDOW_MS": "2000", "QUEEN_S3_MAINTENANCE": "true"}
 
     with running(Cluster(work / "cluster", **settings)) as cluster:
         tables = [table(name, {"hash": 4}) for name in PGBENCH_KEYS]
@@ -197,6 +184,7 @@ def test_after_pgbench_and_kills_the_sink_and_the_lake_equal_the_tables(work, po
         source.wait_phase("snapshot")
         for name in PGBENCH_KEYS:
             put_cdc_sink(cluster.leader(), target, name)
+            turn_on_latest(cluster.leader(), name, "source")
 
         with repeating(database, lambda connection: run_pgbench_for_a_second(connection, database), threads=1):
             for number in range(PGBENCH_KILLS):
@@ -221,8 +209,8 @@ def test_after_pgbench_and_kills_the_sink_and_the_lake_equal_the_tables(work, po
             assert target.rows(f"SELECT * FROM {name} ORDER BY {key}") == rows
 
             wait_in_lake(node, lake, name, len(ops))
-            current = current_rows_query(f"lake.queen.{name}")
-            assert lake.sql(f"FROM ({current}) ORDER BY {key}").to_arrow_table().to_pylist() == rows
+            wait_latest_complete(node, name, PATIENCE_SECONDS)
+            assert lake.sql(f"FROM lake.latest.{name} ORDER BY {key}").to_arrow_table().to_pylist() == rows
 
 
 def wait_in_lake(node, lake, queue: str, events: int) -> None:

@@ -29,7 +29,7 @@ def create_ranges(database, type_: str, bounds: list[str], values: list[str]) ->
 
 
 @LAYOUTS
-def test_the_query_returns_the_current_rows(make_broker, work, database, layout):
+def test_the_latest_table_has_the_current_rows(make_broker, work, database, layout):
     database.sql("""
         CREATE TABLE t (id int PRIMARY KEY, n int, large text);
         ALTER TABLE t ALTER large SET STORAGE EXTERNAL;
@@ -64,13 +64,13 @@ def test_the_query_returns_the_current_rows(make_broker, work, database, layout)
     assert lake.misfits() == []
 
 
-def test_the_query_follows_a_row_to_another_partition(make_broker, work, database):
+def test_the_latest_table_follows_a_row_to_another_partition(make_broker, work, database):
     database.sql("""
         CREATE TABLE t (id int PRIMARY KEY, owner text);
         ALTER TABLE t REPLICA IDENTITY FULL;
         INSERT INTO t VALUES (1, 'b'), (2, 'b'), (3, 'b')""")
     lake = Lake(make_broker, work, database)
-    lake.capture("t", partition_by=["owner"])
+    lake.capture("t", partition_by=["owner"], heartbeatSeconds=1)
     lake.wait(3)
 
     database.sql("""
@@ -98,7 +98,7 @@ def test_the_query_follows_a_row_to_another_partition(make_broker, work, databas
     ],
     ids=["bigint", "date", "timestamp", "timestamptz"],
 )
-def test_the_query_removes_the_rows_of_dropped_partitions_and_no_others(
+def test_the_latest_table_removes_the_rows_of_dropped_partitions_and_no_others(
     make_broker, work, database, type_, bounds, values
 ):
     create_ranges(database, type_, bounds, values)

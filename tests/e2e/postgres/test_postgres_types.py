@@ -263,6 +263,37 @@ def test_the_lake_has_the_types_of_the_table(make_broker, work, database, partit
     ]
     assert lake.misfits() == []
 
+    lake.wait_rows([texts], columns="COLUMNS(*)::text")
+    assert lake.latest_types() == list(zip(TYPED_COLUMNS, types))
+
+
+def test_the_latest_table_has_every_type_as_the_events_do(make_broker, work, database):
+    fill_with_samples(database, BUILT_IN | USER_DEFINED)
+    lake = Lake(make_broker, work, database)
+    lake.capture("original", heartbeatSeconds=1)
+    lake.wait(ROWS + 1)
+    lake.wait_latest(phase="current", rows=ROWS + 1)
+
+    # The others are copied from the old file.
+    database.sql("DELETE FROM original WHERE id = %s", [ROWS])
+    lake.wait_latest(phase="current", rows=ROWS)
+
+    *columns, (last, _) = lake.latest_types()
+    assert last == "_misfits"
+    assert [type_ for _, type_ in columns] == list(lake.types().values())
+
+    # The history table has NULL for the document `null`, and names the column in `jsonNull`.
+    copied = f"SELECT after.* FROM lake.queen.events WHERE after.id < {ROWS}"
+    events = lake.query(f"SELECT COLUMNS(*)::text FROM ({copied}) ORDER BY id")
+    rows = lake.query("SELECT COLUMNS(* EXCLUDE _misfits)::text FROM lake.latest.events ORDER BY id")
+    differences = {
+        name: (in_event, in_row)
+        for event, row in zip(events, rows, strict=True)
+        for (name, _), in_event, in_row in zip(columns, event, row, strict=True)
+        if in_event != in_row
+    }
+    assert differences == dict.fromkeys(["json", "jsonb", "document"], (None, "null"))
+
 
 def test_the_lake_follows_changes_of_columns(make_broker, work, database):
     database.sql("""
@@ -279,8 +310,7 @@ def test_the_lake_follows_changes_of_columns(make_broker, work, database):
 
     wanted = {"id": "BIGINT", "price": "DECIMAL(12,2)", "code": "VARCHAR", "dropped": "DATE", "added": "DECIMAL(5,1)"}
     wait_until(lake.types, lambda types: types == wanted, interval=0.2, explain=lake.broker.log_tail)
-    rows = [(1, Decimal("1.50"), "7", None, None), (5 * 10**9, 1234567890, "x", None, 2)]
-    wait_until(lake.current_rows, rows.__eq__, interval=0.2, explain=lake.broker.log_tail)
+    lake.wait_rows_of("t")
     first = "SELECT after.code, after.dropped::text FROM lake.queen.events ORDER BY ts LIMIT 1"
     assert lake.query(first) == [("7", "2031-04-05")]
 
@@ -316,6 +346,8 @@ def test_the_widest_table_gets_as_many_typed_columns_as_fit(make_broker, work, d
     assert lake.types() == {"id": "INTEGER"} | dict.fromkeys(names[:985], "DATE")
     assert lake.query(f"SELECT after.{names[984]}::text FROM lake.queen.events") == [("2031-04-05",)]
     assert lake.misfits() == ["/after/?"]
+
+    lake.wait_rows([("2031-04-05",)], columns=f"{names[-1]}::text")
 
 
 def test_the_types_outlast_a_connector_that_is_deleted_before_the_first_window(make_broker, work, database):
