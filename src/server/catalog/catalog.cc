@@ -72,6 +72,7 @@ std::vector<api::Route> routes(const sink::SinkManager* sinks) {
                                     {"lake", queue_routes()},
                                     {"lake", column_routes()},
                                     {"lake", maintenance_routes()},
+                                    {"lake", latest_routes()},
                                     {"iceberg", iceberg_routes()}}) {
     for (const api::Route& declared : family) {
       all.emplace_back(declared).state = state;

@@ -2,6 +2,7 @@
 // https://github.com/apache/iceberg/blob/main/open-api/rest-catalog-open-api.yaml
 #include "base/hash.h"
 #include "catalog/lake.h"
+#include "catalog/latest.h"
 #include "iceberg/file_names.h"
 
 namespace queen::catalog {
@@ -50,14 +51,18 @@ RequestResult<Lake> find_namespace(const Request& request, std::string_view name
                                    ErrorCode missing = kNoSuchNamespace) {
   auto lake = Lake::of(request);
   if (!lake && lake.error().code == ErrorCode::lake_unavailable) return lake;
-  if (name != kNamespace)
+  if (name != kNamespace && name != kLatestNamespace)
     return RequestError{missing,
-                        fmt::format("the namespace {} does not exist; tables are in the namespace {}",
-                                    request::quoted_excerpt(name), kNamespace)};
-  if (lake && lake->has_tables()) return lake;
-  return RequestError{missing,
-                      "no S3 sink writes Iceberg tables for these queues; set QUEEN_S3_TABLE=iceberg, or the "
-                      "field table of the tenant's sink"};
+                        fmt::format("the namespace {} does not exist; tables are in the namespaces {} and {}",
+                                    request::quoted_excerpt(name), kNamespace, kLatestNamespace)};
+  if (!lake || !lake->has_tables())
+    return RequestError{
+        missing,
+        "no S3 sink writes Iceberg tables for these queues; set QUEEN_S3_TABLE=iceberg, or the "
+        "field table of the tenant's sink"};
+  if (const auto refusal = check_maintenance(*lake); refusal && name == kLatestNamespace)
+    return RequestError{missing, "there are no latest tables while " + refusal->error};
+  return lake;
 }
 
 struct ConfigQuery {
@@ -106,11 +111,10 @@ BOOST_DESCRIBE_STRUCT(NamespacesQuery, (IcebergPage), (parent))
 struct IcebergNamespaces {
   static constexpr std::array kFields{kNextPageToken};
   std::vector<NamespaceName> namespaces;
-  wire::Null next_page_token;
+  std::optional<std::string> next_page_token;
 };
 BOOST_DESCRIBE_STRUCT(IcebergNamespaces, (), (namespaces, next_page_token))
 
-// The list fits on any page.
 Reply<IcebergNamespaces> list_namespaces(Request& request) {
   NamespacesQuery query;
   // NOLINTNEXTLINE(cppcoreguidelines-slicing): the response needs only the RequestError
@@ -119,7 +123,16 @@ Reply<IcebergNamespaces> list_namespaces(Request& request) {
   const auto lake = find_namespace(request, parent.empty() ? kNamespace : parent);
   if (!lake && (!parent.empty() || lake.error().code != kNoSuchNamespace)) return lake.error();
   IcebergNamespaces out;
-  if (lake && parent.empty()) out.namespaces.push_back({kNamespace});
+  if (!lake || !parent.empty()) return out;
+
+  // The only token that there can be is that of the first name.
+  const std::string token = hex_lower(kNamespace);
+  if (query.page_token != token) out.namespaces.push_back({kNamespace});
+  if (!lake->settings().maintenance) return out;
+  if (out.namespaces.size() == query.page_size)
+    out.next_page_token = token;
+  else
+    out.namespaces.push_back({kLatestNamespace});
   return out;
 }
 
@@ -131,7 +144,7 @@ BOOST_DESCRIBE_STRUCT(IcebergNamespace, (), (namespace_, properties))
 
 Reply<IcebergNamespace> load_namespace(Request& request) {
   if (const auto lake = find_namespace(request, request.param("namespace")); !lake) return lake.error();
-  return IcebergNamespace();
+  return IcebergNamespace{.namespace_ = {request.param("namespace")}, .properties = {}};
 }
 
 Reply<> namespace_exists(Request& request) {
@@ -139,19 +152,14 @@ Reply<> namespace_exists(Request& request) {
   return http::Response();
 }
 
-struct Table {
-  std::string location, key;  // of the current metadata file
-  std::int64_t created_us = 0;
-};
-
 // A queue has a table once its commit pointer names a metadata file. Errors: kNoSuchTable, lake_unavailable.
-RequestResult<Table> find_table(const Lake& lake, const std::string& queue) {
+RequestResult<TableMetadata> find_table(const Lake& lake, const std::string& queue) {
   const auto found = lake.pointer(queue);
   if (!found) return RequestError{ErrorCode::lake_unavailable, found.error().what};
   const CommitPointer pointer = found->value_or(CommitPointer());
   const auto key = iceberg::key_of(pointer.committed.table, lake.settings().bucket);
   if (key && is_metadata_key(lake.path(queue), *key))
-    return Table{pointer.committed.table, *key, pointer.created_us};
+    return TableMetadata{pointer.committed.table, *key, pointer.created_us};
   return RequestError{
       kNoSuchTable,
       fmt::format("the table {} does not exist; a queue has a table once the sink has committed a "
@@ -159,8 +167,16 @@ RequestResult<Table> find_table(const Lake& lake, const std::string& queue) {
                   request::quoted_excerpt(queue))};
 }
 
-// Iceberg's Java client encodes a space in a path as `+`, and a plus sign as `%2B`.
-RequestResult<Table> find_requested_table(const Request& request, const Lake& lake) {
+// Returns the queue's table in the namespace of the request's path.
+RequestResult<TableMetadata> find_in_namespace(const Request& request, const Lake& lake,
+                                               const std::string& queue) {
+  if (request.param("namespace") == kNamespace) return find_table(lake, queue);
+  return find_latest_table(lake, LatestRows::of(lake, queue));
+}
+
+// Iceberg's Java client encodes a space in a path as `+`, and a plus sign as `%2B`. The history tables decide
+// which queue a name stands for, so it is the same in both namespaces.
+RequestResult<TableMetadata> find_requested_table(const Request& request, const Lake& lake) {
   const std::string_view path = request.http.path;
   const std::string &literal = request.param("table"),
                     spaced = percent_decode(path.substr(path.rfind('/') + 1), PlusIs::space);
@@ -176,7 +192,7 @@ RequestResult<Table> find_requested_table(const Request& request, const Lake& la
   const std::string& queue = is_distinct ? stem : name;
   if (auto refusal = request.authorize(api::Action::read, api::Resource::messages(queue))) return *refusal;
 
-  auto table = find_table(lake, queue);
+  auto table = find_in_namespace(request, lake, queue);
   if (const std::string own = table && !is_distinct ? lake.table_name(queue) : name; own != name)
     return RequestError{kNoSuchTable, fmt::format("the table of this queue is called {}, because an older "
                                                   "table's name differs from the queue's only in case",
@@ -213,8 +229,9 @@ Reply<IcebergTables> list_tables(Request& request) {
   IcebergTables out;
   auto next = std::ranges::upper_bound(queues, *after);
   for (; next != queues.end() && out.identifiers.size() != page.page_size; ++next)
-    if (find_table(*lake, *next))
-      out.identifiers.push_back({.name = other_names.contains(*next) ? other_names.at(*next) : *next});
+    if (find_in_namespace(request, *lake, *next))
+      out.identifiers.push_back({.namespace_ = {request.param("namespace")},
+                                 .name = other_names.contains(*next) ? other_names.at(*next) : *next});
   if (next != queues.end()) out.next_page_token = hex_lower(*std::prev(next));
   return out;
 }
@@ -305,8 +322,12 @@ api::Route iceberg_route(http::Method method, std::string_view pattern, api::Tou
 }  // namespace
 
 bool is_metadata_key(const sink::LakePath& path, std::string_view key) {
+  return is_metadata_key_in(sink::table_key(path), key);
+}
+
+bool is_metadata_key_in(const std::string& folder, std::string_view key) {
   constexpr std::size_t kKeyBytesMax = 1024;
-  const std::string prefix = sink::table_key(path) + "/metadata/";
+  const std::string prefix = folder + "/metadata/";
   if (key.size() > kKeyBytesMax || !key.starts_with(prefix) || !key.ends_with(".metadata.json")) return false;
   // Some object stores resolve `..`, backslashes or escapes in a key.
   return key.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789-.", prefix.size()) == key.npos;
@@ -315,19 +336,22 @@ bool is_metadata_key(const sink::LakePath& path, std::string_view key) {
 std::vector<api::Route> iceberg_routes() {
   using enum http::Method;
   using enum api::Cost;
-  constexpr std::string_view kOneNamespace = "The only one is `queen`, if the sink writes Iceberg tables.";
-  constexpr std::string_view kTables = "A queue has a table once the sink has committed a window of it.";
+  constexpr std::string_view kNamespaces =
+      "`queen` has the history tables, if the sink writes any, and `latest` the tables of latest rows.";
+  constexpr std::string_view kTables =
+      "A queue has a table in `queen` once the sink has committed a window of it, and one in `latest` once "
+      "that is turned on and built.";
   return {
       iceberg_route<get_config>(get, "/iceberg/v1/config", api::kNoResource, bounded)
           .query<ConfigQuery>()
           .describe("icebergGetConfig", "Show the catalog's configuration", "It has no credentials."),
       iceberg_route<list_namespaces>(get, "/iceberg/v1/namespaces", api::kNoResource, bounded)
           .query<NamespacesQuery>()
-          .describe("icebergListNamespaces", "List namespaces", kOneNamespace),
+          .describe("icebergListNamespaces", "List namespaces", kNamespaces),
       iceberg_route<load_namespace>(get, "/iceberg/v1/namespaces/:namespace", api::kNoResource, bounded)
-          .describe("icebergLoadNamespace", "Load a namespace", kOneNamespace),
+          .describe("icebergLoadNamespace", "Load a namespace", kNamespaces),
       iceberg_route<namespace_exists>(head, "/iceberg/v1/namespaces/:namespace", api::kNoResource, bounded)
-          .describe("icebergNamespaceExists", "Check that a namespace exists", kOneNamespace),
+          .describe("icebergNamespaceExists", "Check that a namespace exists", kNamespaces),
       iceberg_route<list_tables>(get, "/iceberg/v1/namespaces/:namespace/tables", api::kInResults, scan)
           .consistent()
           .query<IcebergPage>()

@@ -13,7 +13,7 @@ using api::Instant, api::Omitted, api::Reply, api::Request, api::field, api::rou
 
 inline constexpr api::Touches kManagesQueue = api::in_path(api::Action::manage);
 
-// The only Iceberg namespace. It holds a table for each queue; see Lake::table_name().
+// The Iceberg namespace of the history tables. It holds one for each queue; see Lake::table_name().
 inline constexpr std::string_view kNamespace = "queen";
 inline constexpr std::string_view kTableNameSeparator = "__";
 
@@ -23,6 +23,16 @@ struct CommitPointer {
   // start again.
   std::int64_t created_us = 0;
 };
+
+// The current metadata file of an Iceberg table.
+struct TableMetadata {
+  std::string location, key;
+  std::int64_t created_us = 0;  // of the table
+};
+
+inline double seconds_of(std::int64_t us) {
+  return static_cast<double>(us) / 1e6;
+}
 
 // Reads a KV document of the tenant's sinks, whether or not one runs.
 std::optional<store::KvRow> find_document(const Request& request, const std::string& key);
@@ -82,16 +92,31 @@ class Lake {
 
 // Only queues that exist or are named in the settings get a document, which bounds their number.
 std::optional<RequestError> check_mirrors(const Lake& lake, const std::string& queue);
+
+struct QueueInLog {
+  bool exists = false;
+  std::int64_t now_us = 0;  // log time
+};
+QueueInLog find_in_log(const Request& request, const std::string& queue);
+// Like check_mirrors(), but it also accepts a deleted queue that has a lake or will get one.
+std::optional<RequestError> check_has_lake(Request& request, const Lake& lake, const std::string& queue,
+                                           const QueueInLog& log);
+// Errors: lake_not_maintained.
+std::optional<RequestError> check_maintenance(const Lake& lake);
+
 Task<RequestResult<machine::KvOutcome>> write_documents(Request& request, machine::KvCommand command);
 
 std::vector<api::Route> status_routes();
 std::vector<api::Route> queue_routes();
 std::vector<api::Route> column_routes();
 std::vector<api::Route> maintenance_routes();
+std::vector<api::Route> latest_routes();
 std::vector<api::Route> iceberg_routes();
 
 // Returns whether `key` names table metadata of the queue. The sink's credentials may read the objects of
 // other tenants, so a wrong commit pointer (POST /api/v1/system/kv can write one) must not be followed.
 bool is_metadata_key(const sink::LakePath& path, std::string_view key);
+// The same for the table whose folder has the key `folder`.
+bool is_metadata_key_in(const std::string& folder, std::string_view key);
 
 }  // namespace queen::catalog

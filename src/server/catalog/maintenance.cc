@@ -4,6 +4,7 @@
 
 #include "api/remnants.h"
 #include "catalog/lake.h"
+#include "latest_format/documents.h"
 #include "query/state/state_reads.h"
 #include "sink_format/live_files.h"
 #include "sink_runtime/io/calls.h"
@@ -30,21 +31,6 @@ struct LakeTablePolicy {
 };
 BOOST_DESCRIBE_STRUCT(LakeTablePolicy, (), (queue, retention_seconds))
 
-// Only queues that exist, are named in the settings or have a lake get a policy, which bounds their number.
-std::optional<RequestError> check_maintained(const Lake& lake, const std::string& queue, bool exists) {
-  const sink::UnitSettings& settings = lake.settings();
-  if (!settings.maintenance)
-    return RequestError{ErrorCode::lake_not_maintained,
-                        "the sink's maintenance is off; set QUEEN_S3_MAINTENANCE=true, or maintenance in a "
-                        "tenant's sink"};
-  if (settings.all_queues ? exists || lake.pointer(queue).value_or(std::nullopt).has_value()
-                          : std::ranges::count(settings.queues, queue) > 0)
-    return std::nullopt;
-  return RequestError{ErrorCode::queue_not_mirrored,
-                      fmt::format("the sink does not mirror the queue {}; see GET /api/v1/lake",
-                                  request::quoted_excerpt(to_valid_utf8(queue)))};
-}
-
 // `change` gets the queue's policy and the current log time.
 using PolicyChange = std::function<void(sink::TablePolicy& policy, std::int64_t now_us)>;
 enum class Drops : bool { no, yes };
@@ -53,13 +39,11 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, PolicyChange change
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
-  const broker::ChangedEntry entry{.queue = queue, .since_us = std::nullopt, .after = "", .limit = 1};
-  const auto log = request.broker().queries().changed(request.tenant, {&entry, 1});
-  const bool exists = log.entries[0].error != query::EntryError::no_such_queue;
-  const bool awaits_lake = api::messages_awaiting_lake(request, queue) > 0;
-  if (auto error = check_maintained(*lake, queue, exists || awaits_lake)) co_return *error;
+  const QueueInLog log = find_in_log(request, queue);
+  if (auto error = check_maintenance(*lake)) co_return *error;
+  if (auto error = check_has_lake(request, *lake, queue, log)) co_return *error;
   const bool drops = drop == Drops::yes;
-  if (drops && exists)
+  if (drops && log.exists)
     co_return RequestError{ErrorCode::table_conflict,
                            "the queue exists; delete it before dropping its table"};
 
@@ -67,10 +51,13 @@ Task<Reply<LakeTablePolicy>> change_policy(Request& request, PolicyChange change
   const auto row = lake->find(key);
   auto policy = sink::parse_table_policy(row ? row->value : "{}").value_or(sink::TablePolicy());
   policy.queue = queue;
-  change(policy, log.safe_time_us);
+  change(policy, log.now_us);
   machine::KvCommand command{
       {sink::kv_put_required(key, encode(policy), std::nullopt, row ? row->version : 0)}};
-  if (drops) command.ops.push_back(sink::kv_delete(sink::columns_key(queue), std::nullopt));
+  if (drops) {
+    command.ops.push_back(sink::kv_delete(sink::columns_key(queue), std::nullopt));
+    command.ops.push_back(sink::kv_delete(latest::request_key(queue), std::nullopt));
+  }
   if (auto rejection = request.check_policy({})) co_return *rejection;
   request.set_timeout_ms(request.settings().stmt_timeout_ms);
   const auto outcome = co_await request.submit(std::move(command));
@@ -248,6 +235,32 @@ Task<Reply<LakeTablePolicy>> decode_table(Request& request, api::OptionalBody<Ta
 }
 
 }  // namespace
+
+QueueInLog find_in_log(const Request& request, const std::string& queue) {
+  const broker::ChangedEntry entry{.queue = queue, .since_us = std::nullopt, .after = "", .limit = 1};
+  const auto log = request.broker().queries().changed(request.tenant, {&entry, 1});
+  return {.exists = log.entries[0].error != query::EntryError::no_such_queue, .now_us = log.safe_time_us};
+}
+
+// Only queues that exist, are named in the settings or have a lake get a policy, which bounds their number.
+std::optional<RequestError> check_has_lake(Request& request, const Lake& lake, const std::string& queue,
+                                           const QueueInLog& log) {
+  const sink::UnitSettings& settings = lake.settings();
+  if (settings.all_queues ? log.exists || api::messages_awaiting_lake(request, queue) > 0 ||
+                                lake.pointer(queue).value_or(std::nullopt).has_value()
+                          : std::ranges::count(settings.queues, queue) > 0)
+    return std::nullopt;
+  return RequestError{ErrorCode::queue_not_mirrored,
+                      fmt::format("the sink does not mirror the queue {}; see GET /api/v1/lake",
+                                  request::quoted_excerpt(to_valid_utf8(queue)))};
+}
+
+std::optional<RequestError> check_maintenance(const Lake& lake) {
+  if (lake.settings().maintenance) return std::nullopt;
+  return RequestError{ErrorCode::lake_not_maintained,
+                      "the sink's maintenance is off; set QUEEN_S3_MAINTENANCE=true, or maintenance in a "
+                      "tenant's sink"};
+}
 
 std::vector<api::Route> maintenance_routes() {
   using enum http::Method;

@@ -33,6 +33,18 @@ BOOST_DESCRIBE_STRUCT(TableMaintenance, (),
                       (running, last_window, swept_window, expired_before, files_removed, files_written,
                        bytes_written, objects_deleted, error))
 
+// See sink::LatestStatus.
+struct LatestReport {
+  sink::LatestPhase phase = sink::LatestPhase::building;
+  bool healthy = true;
+  std::string reason{};
+  std::optional<std::int64_t> complete_through{};
+  std::int64_t interval_us = 0;
+  std::uint64_t keyless = 0;
+  bool operator==(const LatestReport&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(LatestReport, (), (phase, healthy, reason, complete_through, interval_us, keyless))
+
 struct QueueReport {
   static constexpr bool kAllRequired = true;
   std::string name{}, state{};
@@ -49,11 +61,12 @@ struct QueueReport {
   std::optional<TableContents> contents{};
   std::optional<TableMaintenance> maintenance{};
   std::optional<sink::ColumnsStatus> columns{};  // unset if there is nothing to say
+  std::optional<LatestReport> latest{};
   bool operator==(const QueueReport&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(QueueReport, (),
                       (name, state, owned, healthy, lag_us, records_lost, loss_unknown, error, error_at_us,
-                       misfits, table_error, contents, maintenance, columns))
+                       misfits, table_error, contents, maintenance, columns, latest))
 
 struct NodeReport {
   static constexpr bool kAllRequired = true;

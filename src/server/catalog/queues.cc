@@ -2,6 +2,7 @@
 // (docs/reference/lake.md).
 #include "auth/bearer.h"
 #include "catalog/lake.h"
+#include "catalog/latest.h"
 #include "machine/model/erasures.h"
 #include "sink_format/erasure_record.h"
 #include "sink_format/manifest.h"
@@ -121,15 +122,19 @@ struct AcknowledgedLoss {
   std::string queue;
   std::uint64_t records_lost, records_skipped;
   bool loss_unknown = false;
+  Omitted<bool> latest{};
+  static constexpr std::array kFields{
+      field("latest", "True if the queue has a latest table, which now accepts any missing messages.")};
 };
-BOOST_DESCRIBE_STRUCT(AcknowledgedLoss, (), (queue, records_lost, records_skipped, loss_unknown))
+BOOST_DESCRIBE_STRUCT(AcknowledgedLoss, (), (queue, records_lost, records_skipped, loss_unknown, latest))
 
 // Acknowledges only what it has read, so a loss that the sink finds meanwhile stays.
 Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
   const auto lake = Lake::of(request);
   if (!lake) co_return lake.error();
   const std::string& queue = request.param("queue");
-  machine::KvCommand command;
+  machine::KvCommand command{.ops = acknowledge_latest(request, *lake, queue)};
+  const bool has_latest_table = !command.ops.empty();
   AcknowledgedLoss out{to_valid_utf8(queue),
                        acknowledge_count(*lake, queue, sink::Loss::removed, command.ops),
                        acknowledge_count(*lake, queue, sink::Loss::skipped, command.ops)};
@@ -140,6 +145,9 @@ Task<Reply<AcknowledgedLoss>> acknowledge_loss(Request& request) {
   if (auto rejection = request.check_policy({})) co_return *rejection;
   const auto outcome = co_await write_documents(request, std::move(command));
   if (!outcome) co_return outcome.error();
+  if (outcome->failed_index)
+    co_return RequestError{ErrorCode::table_conflict, "another request has changed the latest table; retry"};
+  if (has_latest_table) out.latest = true;
   out.loss_unknown = unknown && !outcome->ops.empty() && outcome->ops.back().applied;
   co_return out;
 }

@@ -5,6 +5,7 @@
 #include "broker/cluster_service.h"
 #include "catalog/catalog.h"
 #include "catalog/lake.h"
+#include "catalog/latest.h"
 #include "catalog/node_report.h"
 #include "iceberg/file_names.h"
 #include "machine/model/compaction.h"
@@ -48,6 +49,16 @@ std::optional<sink::ColumnsStatus> report_columns(const sink::QueueRow& row) {
   return out != sink::ColumnsStatus() ? std::optional(std::move(out)) : std::nullopt;
 }
 
+std::optional<LatestReport> report_latest(const sink::QueueRow& row) {
+  if (!row.latest) return std::nullopt;
+  return LatestReport{.phase = row.latest->phase,
+                      .healthy = row.latest->healthy,
+                      .reason = to_valid_utf8(row.latest->reason),
+                      .complete_through = row.latest->complete_through,
+                      .interval_us = row.latest->interval_us,
+                      .keyless = row.latest->keyless};
+}
+
 NodeReport report_of(const sink::SinkStatus& status) {
   const sink::BucketState& bucket = status.board.bucket;
   NodeReport out{bucket.reachable, to_valid_utf8(bucket.error), bucket.checked_at_us.value_or(0), {}};
@@ -65,6 +76,7 @@ NodeReport report_of(const sink::SinkStatus& status) {
                     .table_error = row.table ? to_valid_utf8(row.table->error) : ""};
     report_table(row, queues[name]);
     queues[name].columns = report_columns(row);
+    queues[name].latest = report_latest(row);
   }
   for (const auto& [key, loss] : status.board.unknown_losses) queues[loss.queue].loss_unknown = true;
   for (auto& [name, queue] : queues) out.queues.emplace_back(std::move(queue)).name = name;
@@ -78,10 +90,6 @@ struct QueueStatus {
   QueueReport report{.state = "claiming"};
   std::uint64_t records_skipped = 0;
 };
-
-double seconds_of(std::int64_t us) {
-  return static_cast<double>(us) / 1e6;
-}
 
 // Prefers the owner's report, then that of the node on which the queue failed last. A node that has lost its
 // lease may not know yet, but it then lags more than the new owner.
@@ -143,6 +151,18 @@ std::string kv_error_of(const Request& request, const sink::SinkStatus& status) 
   return error.empty() || request.policy() == nullptr ? to_valid_utf8(error) : kHiddenError;
 }
 
+bool hides_broker_errors(const Request& request) {
+  return request.policy() != nullptr || !api::visible_to(request)({});
+}
+
+// Apart from failed calls and exceptions, a reason is about the table or its objects.
+std::optional<LatestReport> shown_latest(const Request& request, std::optional<LatestReport> report) {
+  if (!report || !hides_broker_errors(request)) return report;
+  if (report->reason.starts_with("kv ") || report->reason.contains("exception"))
+    report->reason = kHiddenError;
+  return report;
+}
+
 struct LastWindow {
   std::uint64_t k;
   Instant end;
@@ -181,12 +201,13 @@ struct LakeQueue {
   Omitted<std::uint64_t> undecoded{};
   Omitted<sink::ColumnsStatus> columns{};
   Omitted<std::string> table_name{};
+  Omitted<LakeLatest> latest{};
 };
 BOOST_DESCRIBE_STRUCT(LakeQueue, (),
                       (name, state, healthy, owner_node, lag_seconds, last_window, records_lost,
                        records_skipped, loss_unknown, misfits, table_error, location, last_error, contents,
                        maintenance, retention_seconds, abandoned, lacks_compacted, message_columns, undecoded,
-                       columns, table_name))
+                       columns, table_name, latest))
 
 // The log cleaner waits for a sink's commit pointer, so only a base that is older has records that it missed.
 bool lacks_compacted(const Request& request, const Lake& lake, const std::string& name) {
@@ -228,9 +249,12 @@ LakeQueue describe_queue(const Request& request, const Lake& lake, const std::st
   std::string data_prefix = sink::queue_prefixes(lake.path(name)).front();
   data_prefix.pop_back();
   out.location = iceberg::location_of(lake.settings().bucket, data_prefix);
+
+  const LatestRows latest = LatestRows::of(lake, name);
+  out.latest = describe_latest(request, lake, latest, shown_latest(request, report.latest));
+
   if (report.error.empty()) return out;
-  const bool hidden =
-      (request.policy() != nullptr || !api::visible_to(request)({})) && !is_bucket_error(report.error);
+  const bool hidden = hides_broker_errors(request) && !is_bucket_error(report.error);
   out.last_error = {report.error_at_us, hidden ? kHiddenError : report.error};
   return out;
 }
@@ -301,22 +325,21 @@ Reply<LakeStatus> combine(const Request& request, const query::Visibility& visib
     if (!visible({name})) continue;
     if (!status.report.healthy.value_or(true) || status.report.loss_unknown) out.ok = false;
     out.queues.push_back(describe_queue(request, *lake, name, status));
+    if (const auto& latest = out.queues.back().latest; latest && !latest->healthy) out.ok = false;
     if (table_names.contains(name)) out.queues.back().table_name = table_names.at(name);
   }
   return out;
 }
 
-Task<Reply<LakeStatus>> show_status(Request& request) {
-  const query::Visibility visible = api::visible_to(request);
-  const auto local = Lake::sink_status(request);
-  if (!local) co_return LakeStatus();
+// Continues on an admin thread. Errors: overloaded.
+Task<RequestResult<Reports>> gather_reports(Request& request, const sink::SinkStatus& local) {
   replica::ClusterStatus cluster = api::cluster_status(*request.context);
   // Only voters run the sink, and this node need not be one.
   std::erase_if(cluster.membership.members, [](const replica::Member& member) { return !member.voter; });
   if (cluster.membership.find(cluster.self) == nullptr)
     cluster.membership.members.push_back({cluster.self, false, "", "", 0});
   const api::PeerQuestion question{broker::PeerService::lake_status, request.tenant,
-                                   wire::to_json(report_of(*local))};
+                                   wire::to_json(report_of(local))};
   const auto results = co_await api::gather(*request.context, cluster, question);
   if (const auto turn = co_await request.scan(); !turn) co_return turn.error();
   Reports reports;
@@ -324,10 +347,29 @@ Task<Reply<LakeStatus>> show_status(Request& request) {
     auto report = wire::from_json<NodeReport>(results[i].value_or(""), "the node's report");
     reports[cluster.membership.members[i].id] = report ? std::optional(*std::move(report)) : std::nullopt;
   }
-  co_return combine(request, visible, *local, reports);
+  co_return reports;
+}
+
+Task<Reply<LakeStatus>> show_status(Request& request) {
+  const query::Visibility visible = api::visible_to(request);
+  const auto local = Lake::sink_status(request);
+  if (!local) co_return LakeStatus();
+  const auto reports = co_await gather_reports(request, *local);
+  if (!reports) co_return reports.error();
+  co_return combine(request, visible, *local, *reports);
 }
 
 }  // namespace
+
+Task<RequestResult<std::optional<LatestReport>>> gather_latest_report(Request& request, std::string queue) {
+  const auto local = Lake::sink_status(request);
+  const auto lake = Lake::if_loaded(request);
+  if (!local || !lake) co_return std::optional<LatestReport>();
+
+  const auto reports = co_await gather_reports(request, *local);
+  if (!reports) co_return reports.error();
+  co_return shown_latest(request, combine_queues(*reports, lake->settings())[queue].report.latest);
+}
 
 Task<RequestResult<std::string>> status_json(Request& request) {
   auto response = co_await show_status(request);

@@ -6,7 +6,8 @@ namespace queen::catalog::node_report_test {
 namespace {
 
 NodeReport sample() {
-  const QueueReport owned{"a/b é", "filling", true, false, -5, 7, true, "put \"k\": 503", 11, 3, "behind"};
+  QueueReport owned{"a/b é", "filling", true, false, -5, 7, true, "put \"k\": 503", 11, 3, "behind"};
+  owned.latest = {.phase = sink::LatestPhase::waiting, .reason = "a copy", .complete_through = 8};
   return {false, "refused", 9, {owned, {"idle", "held"}}};
 }
 
@@ -19,7 +20,7 @@ TEST(NodeReport, HasTheFieldsThatOlderNodesRead) {
             R"({"reachable":true,"error":"","checkedAtUs":9,"queues":[{"name":"q","state":"held",)"
             R"("owned":false,"healthy":null,"lagUs":null,"recordsLost":0,"lossUnknown":false,"error":"",)"
             R"("errorAtUs":0,"misfits":0,"tableError":"","contents":null,"maintenance":null,)"
-            R"("columns":null}]})");
+            R"("columns":null,"latest":null}]})");
 }
 
 TEST(NodeReport, SurvivesEncoding) {
