@@ -376,11 +376,12 @@ def test_the_columns_of_a_deleted_queue_are_listed_after_their_key_is_retired(ma
     [key] = table.broker.get("/api/v1/system/encryption-keys").json()["keys"]
     assert table.broker.session.delete(table.broker.url("/api/v1/resources/queues/orders")).ok
 
-    table.restart(QUEEN_ENCRYPTION_KEY=new, QUEEN_ENCRYPTION_OLD_KEYS=old)
+    # A sink that ran for the queue would seal its tree again.
+    table.restart(QUEEN_S3_QUEUES="others", QUEEN_ENCRYPTION_KEY=new, QUEEN_ENCRYPTION_OLD_KEYS=old)
     assert table.broker.post("/api/v1/system/encryption-keys", {"keyId": key["keyId"], "state": "retired"}).ok
-    table.restart(QUEEN_ENCRYPTION_KEY=new)
+    table.restart(QUEEN_S3_QUEUES="others", QUEEN_ENCRYPTION_KEY=new)
 
-    listed = wait_until(lambda: table.broker.get("/api/v1/lake/queues/orders/columns"), lambda response: response.ok)
+    listed = wait_until(lambda: table.broker.get("/api/v1/lake/queues/orders/columns"), lambda reply: reply.ok)
     assert [column["name"] for column in listed.json()["schema"]] == ["total"]
 
 
