@@ -5,4 +5,4 @@ queen_add_module(table
   table_store.cc
   table_writer.cc
   window_files.cc)
-target_link_libraries(queen_table PUBLIC queen_sink_runtime)
+target_link_libraries(queen_table PUBLIC queen_sink_runtime PRIVATE queen_latest_format)

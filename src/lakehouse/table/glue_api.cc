@@ -12,6 +12,8 @@ namespace {
 // location.
 constexpr const char* kGlueOwnerParameter = "queen_table";
 
+constexpr std::size_t kGlueNameBytesMax = 255;
+
 // Returns the string at `path` in a JSON document, or an empty string if there is none.
 std::string glue_text(std::string_view json, const std::vector<std::string>& path) {
   return string_of(value_at_pointer(json, path).value_or(JsonValue())).value_or("");
@@ -20,6 +22,8 @@ std::string glue_text(std::string_view json, const std::vector<std::string>& pat
 // Glue has the types of Hive.
 std::string glue_type(const lake::Column& column) {
   using enum lake::ColumnType;
+  // The parser leaves a list or a map that it cannot read without its fields.
+  if ((column.type == list || column.type == map) && column.fields.empty()) return "string";
   if (column.type == list) return fmt::format("array<{}>", glue_type(column.fields.back()));
   if (column.type == map) return fmt::format("map<string,{}>", glue_type(column.fields.back()));
   if (column.type == int64) return "bigint";
@@ -32,29 +36,40 @@ std::string glue_type(const lake::Column& column) {
   return fmt::format("struct<{}>", fields);
 }
 
-// Query engines take the schema from the metadata file. The columns in Glue are only for people who browse
-// the catalog.
-void write_glue_columns(JsonWriter& json, const Committed& pointer) {
-  const iceberg::Fields typed = iceberg::fields_of(pointer.columns);
-  const std::string schema =
-      iceberg::encode_schema(typed, iceberg::schema_id_of(typed, pointer.message_columns));
-  const std::string path[] = {"fields"}, type_path[] = {"type"};
-  const std::vector<JsonValue> fields = elements_of(value_at_pointer(schema, path).value()).value();
+std::vector<GlueColumn> columns_of_schema(std::string_view schema) {
+  const std::string fields_path[] = {"fields"}, type_path[] = {"type"};
+  const auto fields = elements_of(value_at_pointer(schema, fields_path).value_or(JsonValue()));
 
-  json.name("Columns").open('[');
-  for (const JsonValue& field : fields) {
+  std::vector<GlueColumn> columns;
+  for (const JsonValue& field : fields.value_or(std::vector<JsonValue>())) {
     lake::Column column;
-    iceberg::parse_field_type(value_at_pointer(field.text, type_path).value(), column);
-    json.open('{').name("Name").text(glue_text(field.text, {"name"}));
-    json.name("Type").text(glue_type(column)).close('}');
+    iceberg::parse_field_type(value_at_pointer(field.text, type_path).value_or(JsonValue()), column);
+    columns.push_back({.name = to_valid_utf8(glue_text(field.text, {"name"})), .type = glue_type(column)});
   }
-  json.close(']');
+  return columns;
 }
 
 }  // namespace
 
+std::vector<GlueColumn> glue_columns(const Committed& pointer) {
+  const iceberg::Fields typed = iceberg::fields_of(pointer.columns);
+  return columns_of_schema(
+      iceberg::encode_schema(typed, iceberg::schema_id_of(typed, pointer.message_columns)));
+}
+
+Result<std::vector<GlueColumn>> glue_columns_in(std::string_view metadata) {
+  const std::string path[] = {"schemas", "0"};
+  const auto schema = value_at_pointer(metadata, path);
+  if (!schema) return Error{Errc::corrupt, "the table's metadata has no schema"};
+  return columns_of_schema(schema->text);
+}
+
+std::string glue_latest_table_name(std::string_view queue) {
+  constexpr std::string_view kSuffix = "__latest";
+  return glue_table_name(queue).substr(0, kGlueNameBytesMax - kSuffix.size()).append(kSuffix);
+}
+
 std::string glue_table_name(std::string_view queue) {
-  constexpr std::size_t kNameBytesMax = 255;
   std::string name;
   for (const char c : lower_ascii(queue)) {
     if ((c & 0x80) != 0) {
@@ -63,14 +78,14 @@ std::string glue_table_name(std::string_view queue) {
       name += is_letter(c) || is_digit(c) ? c : '_';
     }
   }
-  return name.substr(0, kNameBytesMax);
+  return name.substr(0, kGlueNameBytesMax);
 }
 
 std::string GlueTable::encode_name() const {
   return JsonObject().text("DatabaseName", database).text("Name", name).str();
 }
 
-std::string GlueTable::encode_input(const Committed& pointer, const std::optional<GlueEntry>& found) const {
+std::string GlueTable::encode_input(const GlueInput& input, const std::optional<GlueEntry>& found) const {
   std::string out;
   JsonWriter json(out);
   json.open('{').name("DatabaseName").text(database);
@@ -79,10 +94,12 @@ std::string GlueTable::encode_input(const Committed& pointer, const std::optiona
   if (found) json.name("SkipArchive").boolean(true).name("VersionId").text(found->version);
   json.name("TableInput").open('{').name("Name").text(name).name("TableType").text("EXTERNAL_TABLE");
   json.name("Parameters").open('{').name("table_type").text("ICEBERG");
-  json.name("metadata_location").text(pointer.table).name(kGlueOwnerParameter).text(location).close('}');
+  json.name("metadata_location").text(input.metadata).name(kGlueOwnerParameter).text(location).close('}');
   json.name("StorageDescriptor").open('{').name("Location").text(location);
-  write_glue_columns(json, pointer);
-  json.close('}').close('}').close('}');
+  json.name("Columns").open('[');
+  for (const GlueColumn& column : input.columns)
+    json.open('{').name("Name").text(column.name).name("Type").text(column.type).close('}');
+  json.close(']').close('}').close('}').close('}');
   return out;
 }
 
