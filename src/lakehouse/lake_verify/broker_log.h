@@ -8,6 +8,8 @@
 #include <vector>
 
 #include "base/result.h"
+#include "lake_reader/windows.h"
+#include "latest_format/documents.h"
 #include "sink_format/documents.h"
 
 namespace queen::lake_tools {
@@ -36,6 +38,10 @@ class BrokerLog {
   virtual Result<std::optional<sink::Committed>> committed(const std::string& sink) = 0;
   // Returns how many records of the queue the sink has ever counted as lost, or as skipped.
   virtual Result<std::uint64_t> counted(const std::string& sink, sink::Loss kind) = 0;
+  // Returns the pointer of the queue's latest table, if it has one.
+  virtual Result<std::optional<latest::Pointer>> latest_pointer(const std::string& sink) = 0;
+  // Returns the queue's running and newest erasures, which the bucket may not have recorded yet.
+  virtual Result<LakeErasures> erasures() = 0;
   // Returns the offset bounds of every partition.
   virtual Result<std::map<std::string, LogBounds>> partitions() = 0;
   // Returns about `bytes_max` bytes of records from `offset`, and at least one if any exists. An offset below

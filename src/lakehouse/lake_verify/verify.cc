@@ -271,7 +271,13 @@ class LakeVerification {
 }  // namespace
 
 Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyOptions& options) {
-  return LakeVerification(bucket, options).run();
+  auto report = LakeVerification(bucket, options).run();
+  if (!report) return report;
+
+  auto latest = check_latest(bucket, options.log, options.sink, options.from, report->findings);
+  if (!latest) return std::move(latest).error();
+  report->latest = *std::move(latest);
+  return report;
 }
 
 }  // namespace queen::lake_tools

@@ -9,6 +9,7 @@
 #include "lake_reader/bucket.h"
 #include "lake_verify/broker_log.h"
 #include "lake_verify/findings.h"
+#include "lake_verify/latest_check.h"
 #include "lake_verify/table_check.h"
 #include "sink_format/layout.h"
 
@@ -33,12 +34,13 @@ struct LakeReport {
   std::uint64_t counted_lost = 0;       // by the sink, also if no manifest names them yet
   std::uint64_t skipped = 0;            // older than the lake, or compacted before it began
   std::optional<TableSummary> table;
+  std::optional<LatestSummary> latest;
 };
 
 // Verifies the Iceberg table, if there is one, and then the windows in order, up to the commit pointer or,
-// without a broker, the last one. Holds one object and a position per partition in memory. Errors:
-// unavailable (bucket or broker), not_found (unknown queue or empty lake), corrupt (malformed broker
-// response).
+// without a broker, the last one. The latest table comes last. Holds one object, a position per partition and
+// an entry per key of that table in memory. Errors: unavailable (bucket or broker), not_found (unknown queue
+// or empty lake), corrupt (malformed broker response).
 Result<LakeReport> verify_lake(LakeBucket& bucket, const LakeVerifyOptions& options);
 
 }  // namespace queen::lake_tools

@@ -32,6 +32,8 @@ class SampleLog final : public BrokerLog {
 
   Result<std::optional<sink::Committed>> committed(const std::string&) override { return pointer; }
   Result<std::uint64_t> counted(const std::string&, sink::Loss kind) override { return counts[kind]; }
+  Result<std::optional<latest::Pointer>> latest_pointer(const std::string&) override { return latest_row; }
+  Result<LakeErasures> erasures() override { return erased; }
   Result<std::map<std::string, LogBounds>> partitions() override {
     std::map<std::string, LogBounds> out;
     for (const auto& [name, list] : records)
@@ -52,6 +54,8 @@ class SampleLog final : public BrokerLog {
   std::map<std::string, std::uint64_t> log_start;
   std::optional<sink::Committed> pointer;
   std::map<sink::Loss, std::uint64_t> counts;
+  std::optional<latest::Pointer> latest_row;
+  LakeErasures erased;
 };
 
 }  // namespace queen::lake_tools

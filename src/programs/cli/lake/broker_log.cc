@@ -21,6 +21,7 @@ constexpr std::uint64_t kFetchBytesMax = 8ULL << 20;
 constexpr std::string_view kOutOfRange = "OFFSET_OUT_OF_RANGE";
 constexpr const char* kKvListRoute = "/api/v1/resources/kv/list";
 constexpr const char* kChangedRoute = "/api/v1/partitions/changed";
+constexpr const char* kErasuresRoute = "/api/v1/erasures";
 constexpr const char* kFetchRoute = "/api/v1/fetch";
 
 struct ListedPartition {
@@ -30,6 +31,13 @@ struct ListedPartition {
   std::int64_t last_offset = 0;
 };
 BOOST_DESCRIBE_STRUCT(ListedPartition, (), (name, log_start, last_offset))
+
+struct ListedErasure {
+  static constexpr bool kAllRequired = true;
+  std::string partition;
+  wire::Instant erased_before;
+};
+BOOST_DESCRIBE_STRUCT(ListedErasure, (), (partition, erased_before))
 
 struct FetchedRecord : wire::ContentInput {
   std::uint64_t offset = 0;
@@ -92,6 +100,28 @@ class HttpBrokerLog final : public BrokerLog {
     return count->records;
   }
 
+  Result<std::optional<latest::Pointer>> latest_pointer(const std::string& sink) override {
+    const auto row = document(latest::pointer_key(sink, queue_));
+    if (!row) return row.error();
+    if (!*row) return std::optional<latest::Pointer>();
+    auto pointer = latest::parse_pointer(**row);
+    if (!pointer) return std::move(pointer).error();
+    return std::optional(*std::move(pointer));
+  }
+
+  Result<lake_tools::LakeErasures> erasures() override {
+    const auto body =
+        send("GET", fmt::format("{}?queue={}&limit=1000", kErasuresRoute, percent_encode_name(queue_)), "");
+    if (!body) return body.error();
+    std::vector<ListedErasure> listed;
+    if (const auto error = wire::read(JsonView(*body)["erasures"].value(), listed, "erasures"))
+      return malformed_response(kErasuresRoute, error->error);
+
+    lake_tools::LakeErasures erasures;
+    for (const ListedErasure& one : listed) erasures.before[one.partition] = one.erased_before.us;
+    return erasures;
+  }
+
   Result<std::map<std::string, LogBounds>> partitions() override {
     std::map<std::string, LogBounds> out;
     std::string after = "null";  // JSON
@@ -126,11 +156,15 @@ class HttpBrokerLog final : public BrokerLog {
 
  private:
   Result<std::string> post(const std::string& path, const std::string& body) {
-    auto reply = client_.send({.method = "POST", .path = path, .body = body, .retry = Retry::idempotent});
+    return send("POST", path, body);
+  }
+
+  Result<std::string> send(const char* method, const std::string& path, const std::string& body) {
+    auto reply = client_.send({.method = method, .path = path, .body = body, .retry = Retry::idempotent});
     if (!reply) return Error{Errc::unavailable, reply.error().message};
     if (reply->status != 200)
-      return Error{Errc::unavailable, fmt::format("POST {} failed with status {}: {}", path, reply->status,
-                                                  reply->body.substr(0, 200))};
+      return Error{Errc::unavailable, fmt::format("{} {} failed with status {}: {}", method, path,
+                                                  reply->status, reply->body.substr(0, 200))};
     return std::move(reply->body);
   }
 

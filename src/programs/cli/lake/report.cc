@@ -44,6 +44,12 @@ std::string json_of(const TableSummary& table) {
   return out.add("records", table.records).add("windowsOmitted", table.windows_omitted).str();
 }
 
+std::string json_of(const lake_tools::LatestSummary& latest) {
+  JsonObject out;
+  out.add("metadata", latest.metadata).time("through", latest.through).add("files", latest.files);
+  return out.add("rows", latest.rows).add("rowsCompared", latest.rows_compared).str();
+}
+
 }  // namespace
 
 std::string report_text(const lake_tools::LakeReport& report) {
@@ -64,6 +70,10 @@ std::string report_text(const lake_tools::LakeReport& report) {
     out += fmt::format("\nIceberg table at snapshot {}: {} files, {} records, {} windows omitted",
                        report.table->snapshot, report.table->files, report.table->records,
                        report.table->windows_omitted);
+  if (report.latest)
+    out += fmt::format("\nlatest table through {}: {} files, {} rows, {} of them compared with history",
+                       iso_micros(report.latest->through), report.latest->files, report.latest->rows,
+                       report.latest->rows_compared);
   out += report.findings.any() ? "\nWRONG\n" : "\nright\n";
   return out;
 }
@@ -86,7 +96,8 @@ std::string report_json(const lake_tools::LakeReport& report) {
       .add("recordsSkipped", report.skipped)
       .time("from", report.begin)
       .time("to", report.end)
-      .raw("table", report.table ? json_of(*report.table) : "null");
+      .raw("table", report.table ? json_of(*report.table) : "null")
+      .raw("latest", report.latest ? json_of(*report.latest) : "null");
   if (!report.with_broker) return out.raw("broker", "null").str() + "\n";
   JsonObject broker;
   broker.add("committedWindows", report.windows_committed).add("recordsCompared", report.compared);
