@@ -241,7 +241,7 @@ def test_a_plain_fraction_under_a_schemas_integer_is_in_the_first_sum(start, reg
 
 
 @pytest.mark.parametrize(
-    ("dropped", "expected"),
+    "dropped, expected",
     [("amount", [{"net": 1}, {"net": 2}, {"net": 3}]), ("net", [{}, {}, {"amount": 30}])],
 )
 def test_dropping_one_of_two_fields_that_have_had_a_name_leaves_the_other_alone(start, registry, dropped, expected):
