@@ -56,21 +56,14 @@ void RowEncoder::add(const Cell& value) {
 
 void RowEncoder::add_message(const Change& change) {
   const MessageContent content = MessageContent::of(change.payload);
-  const BytesView json = content.binary ? change.fields : content.value;
+  const auto message = lake::MessageTexts::of(content, change.fields, change.decoded_key);
   add(change.partition);
   add(static_cast<std::int64_t>(change.offset));
   add(change.transaction_id);
   add(change.ts);
-  add(unless_empty(json));
+  add(unless_empty(message.json));
 
-  const BytesView key = lake::key_document(content.key, change.decoded_key);
-  const auto schemas = lake::RowSchemas::of(content.binary ? content.value : "",
-                                            change.decoded_key.empty() ? "" : content.key.value_or(""));
-  if (content.binary && json.empty()) {
-    extractor_.reject(row_, key, schemas);
-  } else {
-    extractor_.extract(json, row_, key, schemas);
-  }
+  extractor_.extract_message(message, row_);
   next_leaf_ += extractor_.leaves();
 
   if (has_message_columns_) {

@@ -111,11 +111,8 @@ lake::Survey survey_of(const WindowPlan& plan, const ValueDecoder* decoder,
 void extract_cells(lake::Extractor& extractor, const lake::Record& record,
                    std::vector<lake::LeafCell>& cells) {
   const MessageContent content = MessageContent::of(record.payload);
-  const auto schemas = lake::RowSchemas::of(content.binary ? content.value : "",
-                                            record.decoded_key.empty() ? "" : content.key.value_or(""));
   cells.clear();
-  extractor.extract(content.binary ? record.decoded : content.value, cells,
-                    lake::key_document(content.key, record.decoded_key), schemas);
+  extractor.extract_message(lake::MessageTexts::of(content, record.decoded, record.decoded_key), cells);
 }
 
 void convert_on_trial(const WindowPlan& plan, const ValueDecoder* decoder, lake::Extractor& extractor) {

@@ -428,16 +428,13 @@ Status compare_typed_values(BytesView object, const parquet::RowGroupMetaData& g
   for (std::int64_t left = group.num_rows(); left > 0; --left) {
     std::ranges::transform(std::span(readers).first(fixed.size()), fixed.begin(), &CellReader::next);
     const Cell binary = binary_values ? binary_values->next() : Cell();
-    const bool is_binary = !is_null(binary);
-    const BytesView key_bytes = next_bytes(keys), decoded_key = next_bytes(decoded_keys);
-    const BytesView key = key_document(key_bytes, decoded_key);
-    const auto schemas = RowSchemas::of(bytes_or_empty(binary), decoded_key.empty() ? "" : key_bytes);
+    const MessageTexts message{
+        .json = bytes_or_empty(fixed[kPayloadFieldId - 1]),
+        .binary = is_null(binary) ? std::nullopt : std::optional(bytes_or_empty(binary)),
+        .key = next_bytes(keys),
+        .decoded_key = next_bytes(decoded_keys)};
     expected.clear();
-    if (is_binary && is_null(fixed[kPayloadFieldId - 1])) {
-      extractor.reject(expected, key, schemas);
-    } else {
-      extractor.extract(bytes_or_empty(fixed[kPayloadFieldId - 1]), expected, key, schemas);
-    }
+    extractor.extract_message(message, expected);
 
     const auto differs = std::ranges::find_if_not(expected, is_stored);
     if (differs == expected.end()) continue;

@@ -498,22 +498,15 @@ class ParquetWriter final : public RecordWriter {
       row_.push_back({.leaf = leaf++, .definition = !is_null(value), .value = value});
     };
 
-    const BytesView payload = content.binary ? record.decoded : content.value;
+    const auto message = MessageTexts::of(content, record.decoded, record.decoded_key);
     row_.clear();
     add(record.partition);
     add(static_cast<std::int64_t>(record.offset));
     add(record.transaction_id);
     add(record.ts);
-    add(unless_empty(payload));
+    add(unless_empty(message.json));
 
-    const BytesView key = key_document(content.key, record.decoded_key);
-    const auto schemas = RowSchemas::of(content.binary ? content.value : "",
-                                        record.decoded_key.empty() ? "" : content.key.value_or(""));
-    if (content.binary && payload.empty()) {
-      extractor_.reject(row_, key, schemas);
-    } else {
-      extractor_.extract(payload, row_, key, schemas);
-    }
+    extractor_.extract_message(message, row_);
     leaf += extractor_.leaves();
 
     if (message_columns_ == MessageColumns::yes) {

@@ -141,6 +141,15 @@ void Extractor::extract(BytesView payload, std::vector<LeafCell>& row, BytesView
   emit_row(key);
 }
 
+void Extractor::extract_message(const MessageTexts& message, std::vector<LeafCell>& row) {
+  const BytesView key = key_document(message.key, message.decoded_key);
+  const auto schemas = RowSchemas::of(message.binary.value_or(""),
+                                      message.decoded_key.empty() ? "" : message.key.value_or(""));
+  if (message.binary && message.json.empty()) return reject(row, key, schemas);
+  extract(message.json, row, key, schemas);
+}
+
+// For a value that is not JSON, and so fits no column.
 void Extractor::reject(std::vector<LeafCell>& row, BytesView key, RowSchemas schemas) {
   begin_row(row, {}, key, schemas);
   std::ranges::fill(top_values_, JsonValue());

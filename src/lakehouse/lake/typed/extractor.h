@@ -22,6 +22,7 @@
 #include <string>
 #include <vector>
 
+#include "base/message_content.h"
 #include "lake/columns.h"
 #include "lake/connect_envelope.h"
 #include "lake/typed/cell.h"
@@ -44,6 +45,19 @@ inline BytesView key_document(std::optional<BytesView> key, BytesView decoded_ke
   if (!decoded_key.empty() || !key || key->empty()) return decoded_key;
   return key->starts_with('{') ? *key : "?";
 }
+
+// What the cells of a message come from.
+struct MessageTexts {
+  static MessageTexts of(const MessageContent& content, BytesView decoded, BytesView decoded_key) {
+    if (!content.binary) return {.json = content.value, .key = content.key, .decoded_key = decoded_key};
+    return {.json = decoded, .binary = content.value, .key = content.key, .decoded_key = decoded_key};
+  }
+
+  BytesView json;                        // the payload column's; empty for NULL
+  std::optional<BytesView> binary = {};  // a value that is not JSON
+  std::optional<BytesView> key;
+  BytesView decoded_key;
+};
 
 // The ids of the schemas from which a row's payload and key were decoded.
 struct RowSchemas {
@@ -68,8 +82,8 @@ class Extractor {
   // untrusted text of the payload column, or empty for NULL. The cells borrow from it and, until the next
   // call, from this object. `key` is that of key_document().
   void extract(BytesView payload, std::vector<LeafCell>& row, BytesView key = {}, RowSchemas schemas = {});
-  // Like extract(), for a value that is not JSON, and so fits no column.
-  void reject(std::vector<LeafCell>& row, BytesView key = {}, RowSchemas schemas = {});
+  // Like extract(). A binary value that was not decoded fits no column.
+  void extract_message(const MessageTexts& message, std::vector<LeafCell>& row);
   // See RecordWriter::misfits().
   const std::vector<std::uint64_t>& misfits() const { return misfits_; }
   // Calls `observer` from now on with each value that the type of a column does not hold.
@@ -118,6 +132,7 @@ class Extractor {
   bool emit_entries(Node& node, const JsonValue& value, std::int16_t repetition);
   void emit_nulls(const Node& node, int definition, std::int16_t repetition);
   void emit_misfits();
+  void reject(std::vector<LeafCell>& row, BytesView key, RowSchemas schemas);
   void begin_row(std::vector<LeafCell>& row, BytesView payload, BytesView key, const RowSchemas& schemas);
   bool take_cells(const Node& node);
 
