@@ -286,6 +286,25 @@ groups:
           summary: 'Records of {{ $labels.queue }} were removed before they reached the bucket.'
           runbook: docs/operations/runbook.md#queensinklostrecords
 
+      - alert: QueenLatestTableUnhealthy
+        expr: min by (cluster, tenant, queue) (queen_s3_latest_healthy) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The latest table of {{ $labels.queue }} has failed, or waits for an operator.'
+          runbook: docs/operations/runbook.md#queenlatesttableunhealthy
+
+      # A large table is refreshed less often, so the limit follows from its own interval.
+      - alert: QueenLatestTableLag
+        expr: |-
+          max by (cluster, tenant, queue) (queen_s3_latest_lag_seconds)
+          > 1800 + 3 * max by (cluster, tenant, queue) (queen_s3_latest_interval_seconds)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'The latest table of {{ $labels.queue }} is {{ $value | humanizeDuration }} behind.'
+          runbook: docs/operations/runbook.md#queenlatesttablelag
+
   - name: queen-postgres
     rules:
       # A source that is disabled or has failed reports this too. Keep the threshold well below the free space of the

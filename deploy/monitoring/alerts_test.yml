@@ -439,6 +439,34 @@ tests:
         exp_samples:
           - {labels: '{cluster="a", queue="orders"}', value: 1}
 
+  - name: QueenLatestTableUnhealthy
+    interval: 1m
+    input_series:
+      - {series: 'queen_s3_latest_healthy{cluster="a", instance="n1", queue="orders"}', values: 0x15}
+      - {series: 'queen_s3_latest_healthy{cluster="a", instance="n1", queue="bills"}', values: 0x3 1x12}
+    alert_rule_test:
+      - {alertname: QueenLatestTableUnhealthy, eval_time: 9m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenLatestTableUnhealthy", alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{cluster="a", queue="orders"}', value: 1}
+
+  - name: QueenLatestTableLag
+    interval: 1m
+    input_series:
+      - {series: 'queen_s3_latest_lag_seconds{cluster="a", instance="n1", queue="orders"}', values: 2000x10}
+      - {series: 'queen_s3_latest_interval_seconds{cluster="a", instance="n1", queue="orders"}', values: 10x10}
+      - {series: 'queen_s3_latest_lag_seconds{cluster="a", instance="n1", queue="large"}', values: 4000x10}
+      - {series: 'queen_s3_latest_interval_seconds{cluster="a", instance="n1", queue="large"}', values: 3600x10}
+    alert_rule_test:
+      - {alertname: QueenLatestTableLag, eval_time: 4m, exp_alerts: []}
+    promql_expr_test:
+      - expr: sum without (alertname, alertstate, severity) (ALERTS{alertname="QueenLatestTableLag", alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{cluster="a", queue="orders"}', value: 1}
+
   - name: QueenSinkBucketErrors
     interval: 1m
     input_series:

@@ -110,6 +110,29 @@ void advise_on_columns(const MirrorFacts& queue, AdviceList& out) {
         queenctl_line("lake compact", {queue.name}));
 }
 
+void advise_on_latest(const MirrorFacts& queue, AdviceList& out) {
+  const LatestFacts& latest = queue.latest;
+  const auto add = [&](Severity severity, std::string title, std::string remedy) {
+    out.add({Rule::lake_latest, severity, Subject{queue.name}, std::move(title), std::move(remedy),
+             queenctl_line("lake latest", {queue.name})});
+  };
+  const std::string reason = fmt::format("The sink says: {}.", latest.reason);
+
+  // A refusal is healthy if nobody has asked for the table.
+  if (latest.phase == "refused")
+    add(latest.healthy ? Severity::warning : Severity::failure,
+        fmt::format("{} cannot have a latest table", queue.name),
+        reason + " If it needs none, turn it off with --off.");
+  else if (!latest.healthy)
+    add(Severity::failure, fmt::format("The latest table of {} is not being updated", queue.name), reason);
+
+  if (latest.keyless > 0)
+    add(Severity::warning,
+        fmt::format("The latest table of {} leaves out {} without its key", queue.name,
+                    counted(latest.keyless, "message")),
+        "They are in the history table. Correct the producer, or choose another key with --key.");
+}
+
 }  // namespace
 
 void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
@@ -128,6 +151,7 @@ void advise_on_lake(const LakeFacts& lake, AdviceList& out) {
     advise_on_loss(queue, lake.sink, out);
     advise_on_skipped(queue, out);
     advise_on_columns(queue, out);
+    advise_on_latest(queue, out);
   }
 }
 

@@ -18,12 +18,13 @@ BOOST_DEFINE_ENUM_CLASS(Severity, failure, warning)
 BOOST_DEFINE_ENUM_CLASS(Rule, two_histories, no_leader, node_unreachable, node_fault, node_disk, node_damaged,
                         node_behind, node_warning, replicas_unreachable, replica_problem, group_no_leader,
                         group_blocked, move_stalled, orphaned_replica, shared_zone, even_voters,
-                        mixed_versions, lake_unavailable, lake_loss, lake_behind, lake_error, lake_columns,
-                        lake_skipped, connector_restored, connector_error, connector_held, connector_alarm,
-                        connector_loss, slot_lag, slot_unbounded, outbox_rejected, unreadable_message,
-                        held_partition, crashing_message, held_lease, failing_message, paused, no_consumer,
-                        concurrency_limit, rate_limit, partition_rate_limit, serial_share_group,
-                        slow_consumers, queue_full, compaction_held, dead_letters, dropped_messages)
+                        mixed_versions, lake_unavailable, lake_loss, lake_behind, lake_error, lake_latest,
+                        lake_columns, lake_skipped, connector_restored, connector_error, connector_held,
+                        connector_alarm, connector_loss, slot_lag, slot_unbounded, outbox_rejected,
+                        unreadable_message, held_partition, crashing_message, held_lease, failing_message,
+                        paused, no_consumer, concurrency_limit, rate_limit, partition_rate_limit,
+                        serial_share_group, slow_consumers, queue_full, compaction_held, dead_letters,
+                        dropped_messages)
 
 struct Subject {
   std::optional<std::string> queue{}, group{}, partition{};
@@ -108,6 +109,12 @@ struct MaintenanceFacts {
   bool running = false;
 };
 BOOST_DESCRIBE_STRUCT(MaintenanceFacts, (), (running))
+struct LatestFacts {
+  std::string phase, reason;
+  bool healthy = true;
+  std::uint64_t keyless = 0;
+};
+BOOST_DESCRIBE_STRUCT(LatestFacts, (), (phase, reason, healthy, keyless))
 struct MirrorFacts {
   std::string name;
   bool healthy = true, loss_unknown = false;
@@ -119,10 +126,11 @@ struct MirrorFacts {
   std::optional<std::string> table_error;
   ColumnFacts columns{};
   std::optional<MaintenanceFacts> maintenance{};  // unset if it is off
+  LatestFacts latest{};
 };
 BOOST_DESCRIBE_STRUCT(MirrorFacts, (),
                       (name, healthy, loss_unknown, owner_node, lag_seconds, records_lost, records_skipped,
-                       last_window, last_error, table_error, columns, maintenance))
+                       last_window, last_error, table_error, columns, maintenance, latest))
 struct LakeFacts {
   std::string sink;
   std::optional<std::string> error;

@@ -15,10 +15,11 @@ import test_streams as streams
 import test_timers as timers
 from cluster import Cluster
 from harness import ROOT, new_session
+from iceberg_readers import ICEBERG
+from latest_status import turn_on_latest
 from ports import free_port
 from queue_ops import push_numbered
 from requirements import require
-from sink_settings import FAST
 from test_metrics import items
 from tokens import HMAC_SETTINGS, bearer, token
 from waiting import wait_until
@@ -183,9 +184,10 @@ def test_every_query_has_data_in_a_real_prometheus(work, bucket):
         "JWT_JWKS_URL": f"http://127.0.0.1:{free_port()}/keys",
         "QUEEN_RAFT_TOKEN": "0123456789abcdef" * 2,
     }
+    lake = {**ICEBERG, "QUEEN_S3_MAINTENANCE": "true", "QUEEN_S3_MAX_WINDOW_MS": "1000"}
     with contextlib.ExitStack() as stack:
         cluster = Cluster(
-            work / "cluster", METRICS_FLUSH_MS="1000", **security, **bucket.settings("orders,load", **FAST)
+            work / "cluster", METRICS_FLUSH_MS="1000", **security, **bucket.settings("orders,load", **lake)
         )
         stack.callback(cluster.close)
         prometheus = Prometheus(work, cluster)
@@ -195,6 +197,7 @@ def test_every_query_has_data_in_a_real_prometheus(work, bucket):
             assert node.get("/metrics/prometheus").status_code == 401
             node.session.headers.update(bearer(token(role="admin")))
         use_every_feature(cluster.followers()[0])
+        turn_on_latest(cluster.leader(), "orders", "partition")
         wait_until(prometheus.is_ready, interval=0.1)
 
         missing = {*dashboard_queries(), *alert_selectors()}

@@ -166,6 +166,27 @@ void write_maintenance(MetricsPage& out, const SinkQueues& running) {
          &MaintenanceStatus::objects_deleted);
 }
 
+void write_latest_tables(MetricsPage& out, const SinkQueues& running, std::int64_t wall_us) {
+  using Value = std::optional<double>;
+  const auto family = [&](const char* name, const char* help, const auto& value) {
+    out.family(name, Type::Gauge, help);
+    gauge_of_queues(out, running,
+                    [&](const QueueRow& row) { return row.latest ? Value(value(*row.latest)) : Value(); });
+  };
+
+  family("queen_s3_latest_healthy", "0 if a latest table needs an operator or has failed, otherwise 1.",
+         [](const LatestStatus& table) { return table.healthy ? 1.0 : 0.0; });
+  // A table whose source is gone falls behind for good, and nothing is wrong with that.
+  family(
+      "queen_s3_latest_lag_seconds", "The age of the time through which a latest table is complete.",
+      [wall_us](const LatestStatus& table) {
+        if (!table.complete_through || table.phase == LatestPhase::stopped) return Value();
+        return Value(static_cast<double>(std::max<std::int64_t>(wall_us - *table.complete_through, 0)) / 1e6);
+      });
+  family("queen_s3_latest_interval_seconds", "The expected time between two refreshes of a latest table.",
+         [](const LatestStatus& table) { return static_cast<double>(table.interval_us) / 1e6; });
+}
+
 void write_assignment(MetricsPage& out, const Counters& counters, const SinkQueues& running) {
   out.family("queen_s3_commit_precondition_lost_total", Type::Counter,
              "Intents and commits that lost a precondition, because another node owns the queue.");
@@ -257,6 +278,7 @@ std::string metrics_text(const std::map<std::string, TenantCounters>& counters, 
   write_reads(out, counters, running);
   write_assignment(out, counters, running);
   write_maintenance(out, running);
+  write_latest_tables(out, running, wall_us);
   return out.text();
 }
 

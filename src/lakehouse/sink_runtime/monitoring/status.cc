@@ -37,6 +37,13 @@ std::string queue_json(const std::string& name, const QueueRow& row) {
     out.raw("glue", glue.text_or_null("error", row.glue->error).str());
   }
   if (row.maintenance) out.text_or_null("maintenanceError", row.maintenance->error);
+  if (row.latest) {
+    JsonObject latest;
+    latest.text("phase", boost::describe::enum_to_string(row.latest->phase, ""))
+        .add("healthy", row.latest->healthy);
+    latest.text_or_null("reason", row.latest->reason).time("completeThrough", row.latest->complete_through);
+    out.raw("latest", latest.str());
+  }
 
   std::string error = "null";
   if (row.last_error) {

@@ -211,6 +211,26 @@ TEST(Advice, AFillThatWaitsHasTheQueryAndTheCommand) {
   EXPECT_EQ(list.advice.at(0).command, "queenctl lake compact orders");
 }
 
+TEST(Advice, ALatestTableIsReportedIfItIsUnhealthyRefusedOrLeavesOutMessages) {
+  const auto severities = [](std::string_view latest) {
+    AdviceList list;
+    const std::string json = R"({"queues":[{"latest":)" + std::string(latest) + "}]}";
+    advise_on_lake(wire::from_json<LakeFacts>(json, "it").value(), list);
+
+    std::vector<Severity> found;
+    for (const Advice& one : list.advice)
+      if (one.rule == lake_latest) found.push_back(one.severity);
+    return found;
+  };
+
+  EXPECT_TRUE(severities(R"({"phase":"current","reason":null})").empty());
+  EXPECT_TRUE(severities(R"({"phase":"waiting","reason":"the source is copying the table"})").empty());
+  EXPECT_EQ(severities(R"({"phase":"refused"})"), std::vector{Severity::warning});
+  EXPECT_EQ(severities(R"({"phase":"refused","healthy":false})"), std::vector{Severity::failure});
+  EXPECT_EQ(severities(R"({"phase":"failed","healthy":false,"keyless":2})"),
+            (std::vector{Severity::failure, Severity::warning}));
+}
+
 TEST(Advice, ALossIsReportedEvenWithoutTheBucket) {
   EXPECT_EQ(rules_of(advise_on_lake,
                      R"({"bucket":{"reachable":false},"queues":[{"healthy":false,"lossUnknown":true}]})"),
