@@ -7,10 +7,12 @@ from playwright.sync_api import expect
 
 import lake_query
 import shop
+from erasures import erase
 from iceberg_readers import ICEBERG, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from latest_status import latest_of, wait_latest
 from sink_status import lake_queue_status
-from test_decoded_views import ADA, ORDER, UNKNOWN_ID, guide_query, push_encoded
+from test_decoded_views import ADA, ORDER, UNKNOWN_ID, push_encoded
 from waiting import wait_until
 
 pytestmark = [pytest.mark.xdist_group("dashboard"), pytest.mark.long]
@@ -126,6 +128,52 @@ def test_the_query_for_a_directory_runs_as_it_is_shown(visit, make_broker, work)
 
 
 @pytest.fixture
+def node_with_moves(make_broker, work):
+    """Ada has moved, and Bob is deleted."""
+    waits = {f"QUEEN_S3_{name}_MS": "200" for name in ("MAX_WINDOW", "MAINTENANCE_INTERVAL")}
+    node = make_broker(QUEEN_LAKE_DIR=str(work / "lake"), **waits).start()
+    changes = [("ada", {"city": "Oslo"}), ("bob", {"city": "Rome"}), ("ada", {"city": "Lima"}), ("bob", None)]
+    node.push([{"queue": "orders", "partition": name, "payload": payload} for name, payload in changes])
+    return node
+
+
+def test_a_latest_table_is_turned_on_queried_and_turned_off(visit, node_with_moves):
+    tab = visit(node_with_moves.url("/")).open("lake", queue="orders")
+    card = tab.card("Latest table")
+
+    tab.act("Turn on", "Building the latest table")
+    expect(card).to_contain_text(re.compile(r"Current.*partition.*Complete through.*Rows\s*1 in.*interval\s*1 s", re.S))
+    rows = lake_query.with_extensions().sql(card.locator("pre").text_content())
+    assert rows.project("partition, city").fetchall() == [("ada", "Lima")]
+    assert tab.accessibility_findings() == tab.cut_off_on_a_phone() == []
+
+    tab.act("Turn off", "Turned off", **NAME)
+    expect(card).to_contain_text("Off.")
+
+
+@pytest.mark.full
+def test_a_rebuild_that_could_bring_back_an_erased_row_needs_a_second_confirmation(visit, node_with_moves):
+    node = node_with_moves
+    tab = visit(node.url("/")).open("lake", queue="orders")
+    tab.button("Turn on").click()
+    tab.dialog.get_by_label("Key").select_option("pointers")
+    tab.fill(JSON_pointers="/city\n").confirm("Turn on", "Building")
+    expect(tab.card("Latest table")).to_contain_text(re.compile(r"1 message without the key.*/city.*Rows\s*3 in", re.S))
+
+    erase(node, "ada")
+    before = wait_latest(node, "orders", rows=1)["metadata"]
+    tab.expected_fault = "status of 409"
+    tab.button("Rebuild").click()
+    tab.fill(**NAME).button("Rebuild", tab.dialog).click()
+    expect(tab.dialog).to_contain_text("could bring back an older row")
+    tab.dialog.get_by_label("Rebuild it anyway").check()
+    tab.confirm("Rebuild", "Rebuilding")
+
+    wait_until(lambda: latest_of(node, "orders")["metadata"] != before)
+    expect(tab.open("lake").row("orders")).to_contain_text("Current")
+
+
+@pytest.fixture
 def repairing_node(make_broker, work):
     """Its table has nested automatic columns, and a successor that waits, because maintenance is off."""
     settings = {"QUEEN_S3_MAINTENANCE": "false", "QUEEN_S3_MAX_WINDOW_MS": "200"}
@@ -177,14 +225,8 @@ def test_the_query_reads_automatic_columns_and_their_successors(visit, repairing
 def test_avro_values_are_shown_and_found_and_become_columns(visit, make_broker, bucket, registry):
     node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings).start()
     tab = visit(node.url("/")).open("lake", queue="orders")
-    latest = tab.card("Query").locator("pre").last
-    expect(latest).to_have_text(guide_query("partition"))
     push_encoded(node, registry.avro("orders", ORDER).encode(ADA), UNKNOWN_ID, key="ada")
-    expect(latest).to_have_text(guide_query("key"))
-    tab.button("Partition", tab.card("Query")).click()
-    expect(latest).to_have_text(
-        "\n".join(guide_query("partition").splitlines()[:-1] + guide_query("key").splitlines()[-1:])
-    )
+    wait_committed(node, "orders", 2)
 
     tab.button("Add columns").click()
     tab.dialog.get_by_label("/name").uncheck()

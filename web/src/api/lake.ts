@@ -19,6 +19,23 @@ export interface Maintenance extends Record<
   error: string | null;
 }
 
+/** An array has JSON pointers. */
+export type LatestKey = 'source' | 'partition' | 'key' | string[];
+
+/** A queue's table of latest rows. */
+export interface Latest extends Record<'rows' | 'files' | 'bytes' | 'keyless', number> {
+  phase: 'building' | 'current' | 'waiting' | 'stopped' | 'refused' | 'failed';
+  healthy: boolean;
+  /** Why it is not current. */
+  reason: string | null;
+  key: LatestKey;
+  completeThrough: string | null;
+  lagSeconds: number | null;
+  intervalSeconds: number | null;
+  /** Null while nothing is published. */
+  metadata: string | null;
+}
+
 export interface LakeQueue {
   name: string;
   state: string;
@@ -39,6 +56,7 @@ export interface LakeQueue {
   /** The lake has `_key` and `_value`. */
   messageColumns?: true;
   tableName?: string;
+  latest?: Latest | null;
 }
 
 export interface Bucket {
@@ -137,6 +155,14 @@ export const setRetention = (queue: string, retentionSeconds: number) =>
 
 export const maintainTable = (queue: string, job: 'compact' | 'repair') =>
   request('POST', path`api/v1/lake/queues/${queue}/${job}`);
+
+export const setLatest = (
+  queue: string,
+  key: LatestKey,
+  options: { rebuild?: boolean; force?: boolean } = {},
+) => request('PUT', path`api/v1/lake/queues/${queue}/latest`, { body: { key, ...options } });
+
+export const turnOffLatest = (queue: string) => request('DELETE', path`api/v1/lake/queues/${queue}/latest`);
 
 export const dropTable = (queue: string) => request('DELETE', path`api/v1/lake/queues/${queue}/table`);
 

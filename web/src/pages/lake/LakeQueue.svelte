@@ -8,12 +8,12 @@
   import Card from '../../ui/Card.svelte';
   import Code from '../../ui/Code.svelte';
   import Facts from '../../ui/Facts.svelte';
-  import Segments from '../../ui/Segments.svelte';
   import Stats from '../../ui/Stats.svelte';
   import Columns from './Columns.svelte';
   import Erasures from './Erasures.svelte';
+  import Latest from './Latest.svelte';
   import Maintenance from './Maintenance.svelte';
-  import { duckdbQuery, latestStateQuery } from './query';
+  import { duckdbQuery, latestQuery } from './query';
   import { statusOf } from './status';
   import Windows from './Windows.svelte';
 
@@ -25,7 +25,6 @@
   const isParquet = $derived(lake.format === 'parquet');
   const typed = poll(async (signal) => (isParquet ? getColumns(signal, name) : undefined), SLOW_MS);
   const needsToken = $derived(session.access?.credential !== 'not_needed');
-  let byKey = $state(true);
 
   async function acknowledge() {
     await acknowledgeLoss(name);
@@ -99,23 +98,8 @@
     }}
   />
   <Code label="DuckDB" text={duckdbQuery(lake, queue, typed.data?.schema ?? [], needsToken)} />
-  {#if isParquet}
-    <Code label="The latest state" text={latestStateQuery(lake, queue, byKey)}>
-      {#snippet actions()}
-        {#if queue.messageColumns}
-          <Segments
-            label="Entity"
-            choices={[
-              [true, 'Key'],
-              [false, 'Partition'],
-            ]}
-            bind:value={byKey}
-          />
-        {/if}
-      {/snippet}
-    </Code>
-  {/if}
 </Card>
+{#if lake.catalog}<Latest {queue} query={latestQuery(lake, queue, needsToken)} />{/if}
 <Maintenance {queue} />
 {#if isParquet}<Columns queue={name} {typed} />{/if}
 <Erasures queue={name} />

@@ -6,7 +6,7 @@
   import Empty from '../../ui/Empty.svelte';
   import Meter from '../../ui/Meter.svelte';
   import Table, { type Column } from '../../ui/Table.svelte';
-  import { currentError, statusOf } from './status';
+  import { currentError, latestStatusOf, statusOf } from './status';
 
   let { queues, alarmSeconds }: { queues: LakeQueue[]; alarmSeconds: number } = $props();
 
@@ -17,6 +17,7 @@
     { title: 'Size', numeric: true, sortBy: (queue) => queue.contents?.bytes },
   ];
   const hasTables = $derived(queues.some((queue) => queue.contents));
+  const hasLatest = $derived(queues.some((queue) => queue.latest));
   const columns = $derived<Column<LakeQueue>[]>([
     { title: 'Queue', sortBy: (queue) => queue.name },
     { title: 'Status', sortBy: (queue) => statusOf(queue).text },
@@ -25,6 +26,7 @@
     { title: 'Complete through' },
     { title: 'Windows', numeric: true, sortBy: (queue) => queue.lastWindow?.k },
     ...(hasTables ? TABLE_COLUMNS : []),
+    ...(hasLatest ? [{ title: 'Latest table', sortBy: (queue: LakeQueue) => queue.latest?.phase }] : []),
     { title: 'Lost', numeric: true, sortBy: (queue) => queue.recordsLost },
     { title: 'Skipped', numeric: true, sortBy: (queue) => queue.recordsSkipped },
     { title: 'Error' },
@@ -50,6 +52,11 @@
       <td class="numeric">{count(queue.contents?.rows)}</td>
       <td class="numeric">{count(queue.contents?.files)}</td>
       <td class="numeric">{bytes(queue.contents?.bytes)}</td>
+    {/if}
+    {#if hasLatest}
+      <td>
+        {#if queue.latest}<Badge {...latestStatusOf(queue.latest)} />{:else}{UNKNOWN}{/if}
+      </td>
     {/if}
     <td class={['numeric', queue.recordsLost > 0 && 'bad toned']}>{count(queue.recordsLost)}</td>
     <td class={['numeric', queue.recordsSkipped > 0 && 'warn toned']}>{count(queue.recordsSkipped)}</td>

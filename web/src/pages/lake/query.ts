@@ -13,8 +13,16 @@ function secret({ bucket }: Lake): string {
   return `CREATE SECRET (TYPE s3, KEY_ID '<key>', SECRET '<secret>', REGION ${region}${endpoint}${style});`;
 }
 
+function attach(lake: Lake, catalogPath: string, needsToken: boolean): string {
+  const endpoint = sqlLiteral(new URL(`.${catalogPath}`, location.href).href);
+  const authorization = needsToken ? "TOKEN '<token>'" : "AUTHORIZATION_TYPE 'none'";
+  return `${secret(lake)}\nATTACH '' AS lake (TYPE iceberg, ENDPOINT ${endpoint}, ${authorization});`;
+}
+
+const tableOf = (queue: LakeQueue) => sqlIdentifier(queue.tableName ?? queue.name);
+
 function source({ catalog, format }: Lake, queue: LakeQueue): string {
-  if (catalog) return `lake.${catalog.namespace}.${sqlIdentifier(queue.tableName ?? queue.name)}`;
+  if (catalog) return `lake.${catalog.namespace}.${tableOf(queue)}`;
   const [read, pattern] = format === 'parquet' ? ['read_parquet', '*.parquet'] : ['read_ndjson', '*.jsonl*'];
   return `${read}(${sqlLiteral(`${queue.location}/**/${pattern}`)}, union_by_name = true)`;
 }
@@ -55,22 +63,12 @@ export function duckdbQuery(
   const select = columns.length
     ? `SELECT "partition", ts,\n  ${columns.join(',\n  ')}\n${from}`
     : `SELECT * ${from}`;
-  const endpoint = sqlLiteral(new URL(`.${lake.catalog.path}`, location.href).href);
-  const authorization = needsToken ? "TOKEN '<token>'" : "AUTHORIZATION_TYPE 'none'";
-  return [
-    secret(lake),
-    `ATTACH '' AS lake (TYPE iceberg, ENDPOINT ${endpoint}, ${authorization});`,
-    select,
-  ].join('\n');
+  return `${attach(lake, lake.catalog.path, needsToken)}\n${select}`;
 }
 
-/** Returns the query of "The latest state" in docs/guides/iceberg.md; a test compares the two. */
-export function latestStateQuery(lake: Lake, queue: LakeQueue, byKey: boolean): string {
-  const [entity, filter] =
-    byKey && queue.messageColumns ? ['_key', ' WHERE _key IS NOT NULL'] : ['"partition"', ''];
-  return [
-    `SELECT * FROM ${source(lake, queue)}${filter}`,
-    `QUALIFY row_number() OVER (PARTITION BY ${entity} ORDER BY ts DESC, "offset" DESC) = 1`,
-    `  AND ${queue.messageColumns ? '(payload IS NOT NULL OR _value IS NOT NULL)' : 'payload IS NOT NULL'};`,
-  ].join('\n');
+/** Like duckdbQuery(), for the queue's latest table. Returns undefined if there is no catalog. */
+export function latestQuery(lake: Lake, queue: LakeQueue, needsToken: boolean): string | undefined {
+  if (!lake.catalog) return undefined;
+  const select = `SELECT * FROM lake.latest.${tableOf(queue)} LIMIT 100;`;
+  return `${attach(lake, lake.catalog.path, needsToken)}\n${select}`;
 }

@@ -1,4 +1,4 @@
-import type { LakeQueue } from '../../api/lake';
+import type { LakeQueue, Latest } from '../../api/lake';
 import type { Tone } from '../../ui/tone';
 
 const STATUSES: Record<string, { text: string; tone: Tone }> = {
@@ -17,6 +17,19 @@ export function statusOf({ state, healthy, contents }: LakeQueue): { text: strin
   const status = STATUSES[state] ?? { text: 'Changing owner', tone: 'warn' };
   if (status.tone === 'good' && contents?.missingFiles.length) return { text: 'Files missing', tone: 'bad' };
   return status.tone === 'good' && healthy === false ? { text: 'Behind', tone: 'bad' } : status;
+}
+
+const LATEST_STATUSES: Record<Latest['phase'], { text: string; tone: Tone }> = {
+  building: { text: 'Building', tone: 'accent' },
+  current: { text: 'Current', tone: 'good' },
+  waiting: { text: 'Waiting', tone: 'warn' },
+  stopped: { text: 'Stopped', tone: 'neutral' },
+  refused: { text: 'Refused', tone: 'neutral' },
+  failed: { text: 'Failed', tone: 'bad' },
+};
+
+export function latestStatusOf({ phase, healthy }: Latest): { text: string; tone: Tone } {
+  return { ...LATEST_STATUSES[phase], ...(healthy === false && { tone: 'bad' }) };
 }
 
 /** An error stays in the status after the sink has recovered, so it counts only until the next window. */
