@@ -28,6 +28,7 @@ add_library(sim_lifecycle OBJECT
   lifecycle_plan.cc
   models/lifecycle_model.cc
   workloads/history_reader.cc
+  workloads/latest_objects.cc
   workloads/lifecycle.cc
   workloads/table_objects.cc
   workloads/table_observer.cc)
@@ -46,6 +47,7 @@ add_library(sim_mixed OBJECT
   mixed/auditor.cc
   mixed/columns.cc
   mixed/compaction.cc
+  mixed/latest.cc
   mixed/limits.cc
   mixed/model.cc
   mixed/plan.cc
@@ -62,6 +64,7 @@ add_library(sim_postgres OBJECT
   postgres/application.cc
   postgres/consumer.cc
   postgres/deployment.cc
+  postgres/latest_rows.cc
   postgres/link.cc
   postgres/migrator.cc
   postgres/operator.cc

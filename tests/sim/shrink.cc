@@ -26,7 +26,10 @@ constexpr Reduction kReductions[] = {
        for (auto& queue : p.messages.queues) queue.encrypted = false;
      }},
     {"no-sink", [](const HistoryPlan& p) { return p.lake.sink.has_value(); },
-     [](HistoryPlan& p) { p.lake.sink.reset(); }},
+     [](HistoryPlan& p) {
+       p.lake.sink.reset();
+       if (p.postgres) p.postgres->lake_bucket.clear();
+     }},
     {"no-postgres", [](const HistoryPlan& p) { return p.postgres && p.mixed; },
      [](HistoryPlan& p) { p.postgres.reset(); }},
     {"no-postgres-sinks", [](const HistoryPlan& p) { return p.postgres && !p.postgres->sinks.empty(); },

@@ -70,6 +70,8 @@ StoredValue scalar_in(const arrow::Array& array, std::int64_t i) {
           .time_us = static_cast<const arrow::Date32Array&>(array).Value(i) * std::int64_t{86'400'000'000}};
     case arrow::Type::STRING:
       return {StoredType::string, static_cast<const arrow::StringArray&>(array).GetString(i)};
+    case arrow::Type::BINARY:
+      return {StoredType::binary, static_cast<const arrow::BinaryArray&>(array).GetString(i)};
     default:
       return {StoredType::other};
   }

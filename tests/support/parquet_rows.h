@@ -22,13 +22,14 @@ struct StoredValue {
     timestamp,
     date,  // `time_us` is its midnight in UTC
     string,
+    binary,
     structure,
     list,
     map,
     other,  // its value is not read
   };
   Type type = Type::null;
-  std::string text = {};  // of a string, a boolean, an int64 or a decimal
+  std::string text = {};  // of a string, a binary, a boolean, an int64 or a decimal
   double real = 0;
   std::int64_t time_us = 0;
   std::map<int, StoredValue> fields = {};  // of a struct, by field id

@@ -104,7 +104,7 @@ void ClusterHistory::make_workloads() {
   if (plan_.postgres) workloads_.push_back(make_postgres(harness_, *plan_.postgres));
   if (plan_.mixed)
     workloads_.push_back(make_mixed(harness_, *plan_.mixed, plan_.node));
-  else if (plan_.lake.sink)
+  else if (plan_.lake.sink && !plan_.postgres)
     workloads_.push_back(make_lake(harness_, plan_.lake));
 }
 

@@ -104,6 +104,9 @@ Task<void> create_queue(Turn turn, QueueKind kind);
 Task<void> redrive_all(Turn turn);
 Task<void> delete_group(Turn turn);
 Task<void> continue_lake(Turn turn, bool accept_loss);
+// These two do nothing unless the queue is to have a latest table.
+Task<void> acknowledge_gaps(Turn turn);
+Task<void> rebuild_latest(Turn turn);
 // Leaves all limits on, but with rates at which a group soon drains.
 Task<void> raise_rates(Turn turn);
 // These return an error's text, or nothing. The first pushes one message.

@@ -52,7 +52,8 @@ Auditor::Auditor(Harness& harness, MixedModel& model, const MixedPlan& plan, con
     : harness_(harness),
       model_(model),
       plan_(plan),
-      bucket_(settings.sink ? settings.sink->environment->bucket : "") {
+      bucket_(settings.sink ? settings.sink->environment->bucket : ""),
+      latest_(harness, model, bucket_, settings.sink ? settings.sink->node.delete_grace_us : 0) {
   for (SimNode* node : harness_.clients.nodes()) {
     node->after_apply = [this, node] { observe(*node); };
     node->on_planned = [this](const machine::Command& command) { harness_.mixed_counts.add(command); };
@@ -148,7 +149,11 @@ void Auditor::observe(SimNode& node) {
   });
   model_.advance(std::move(next));
   for (const std::string& queue : committed) check_table(queue);
-  for (const PartitionName& where : receipts) check_receipt(node, where, *model_.state().at(where).erasure);
+  if (plan_.has(Theme::latest)) latest_.observe();
+  for (const PartitionName& where : receipts) {
+    check_receipt(node, where, *model_.state().at(where).erasure);
+    if (model_.state().queues.at(where.queue).latest) harness_.mixed_counts.add(MixedEvent::latest_receipt);
+  }
 }
 
 void Auditor::read_dead_letters(SimNode& node) {
@@ -219,6 +224,7 @@ void Auditor::check_table(const std::string& queue) {
   harness_.trace.note("model", "window {} of {} has {} rows from {} to {}", pointer.k, queue, rows.size(),
                       pointer.expired_before, pointer.t_end);
   model_.check_table(queue, rows);
+  if (plan_.has(Theme::latest)) latest_.add_history(queue, rows);
   if (!harness_.trace.failed()) columns_.check_table(queue, table, files);
 }
 
@@ -253,6 +259,11 @@ void Auditor::check_receipt(SimNode& node, const PartitionName& where, const sto
     return;
   for (const auto& [key, body] : harness_.bucket.objects()) {
     search(key, *body);
+    if (is_of_latest_table(key)) {
+      search(key, text_of_latest_object(bucket_, key, *body));
+      continue;
+    }
+
     search(key, decoded(key).bounds);
     for (const lake::ReadRecord& record : decoded(key).records)
       search(key, record.payload.value_or("") + record.decoded);

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "sim/mixed/columns.h"
+#include "sim/mixed/latest.h"
 #include "sim/mixed/limits.h"
 #include "sim/workloads/table_objects.h"
 
@@ -24,6 +25,7 @@ class Auditor {
   void check_table(const std::string& queue);
   // Returns what maintenance has yet to do for the columns of the queue's table; empty if nothing.
   std::string pending_repair(const std::string& queue) const { return columns_.pending_repair(queue); }
+  const LatestChecker& latest() const { return latest_; }
   // Checks every node, after the drain.
   void check();
 
@@ -44,6 +46,7 @@ class Auditor {
   const std::string bucket_;
   LimitChecker limits_{harness_, model_};
   ColumnChecker columns_{harness_, model_};
+  LatestChecker latest_;
   std::map<std::string, TableObject> decoded_;  // by key; a key has one content
 };
 

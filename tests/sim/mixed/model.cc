@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/hash.h"
 #include "base/strings.h"
 #include "qlog/format/record.h"
 #include "sim/models/shapes.h"
@@ -10,8 +11,8 @@
 namespace queen::sim {
 namespace {
 
-// An id is this prefix, the number of its record, perhaps kAvroMark or a shape, `*` and the padding of its
-// payload.
+// An id is this prefix, the number of its record, perhaps kAvroMark or a shape and an account, `*` and the
+// padding of its payload.
 constexpr std::string_view kIdPrefix = "msg-";
 constexpr std::size_t kIdDigits = 4;
 constexpr std::int64_t kErasureRequestUsMax = 2 * kSecondUs;  // twice its timeout
@@ -42,6 +43,7 @@ MixedModel::MixedModel(Harness& harness, const MixedPlan& plan)
   avro_ = plan.avro;
   shape_ = plan.shape;
   lake_option_ = plan.lake_option;
+  has_accounts_ = plan.has(Theme::latest);
   has_limits_ = plan.has(Theme::limits);
   for (const MixedPlan::Queue& queue : plan.queues)
     for (const std::string& partition : queue.partitions) partitions_[{queue.name, partition}];
@@ -55,6 +57,7 @@ MixedModel MixedModel::restored(const MixedModel& began, const MixedModel& ended
   out.booted_us_ = kEpochUs + harness_->scheduler.now_us();
   out.accepted_losses_ = ended.accepted_losses_;
   out.field_meanings = field_meanings;
+  out.lake_pasts = lake_pasts;
   for (auto& [where, partition] : out.partitions_) partition.before_restore = ended.messages(where);
 
   // A Kafka record that was on its way may have shown since which of its two partitions it was meant for.
@@ -86,6 +89,10 @@ std::string MixedModel::sending(const PartitionName& where, Record::Kind kind, s
   const bool avro = avro_ && !is_json && records_.size() % 4 != 0;
   std::string mark(avro ? kAvroMark : "");
   if (!avro && !is_json && !shape_.empty()) mark = fmt::format("{}{}", kShapeMark, shape_);
+  // Some messages lack the key of a latest table.
+  if (const std::uint64_t account = xxh3_64(std::to_string(records_.size())) % 8;
+      has_accounts_ && !avro && !is_json && account > 0)
+    mark += fmt::format("{}{}", kAccountMark, account);
 
   const std::string id = fmt::format("{}{:0{}}{}*{}", kIdPrefix, records_.size(), kIdDigits, mark, padding);
   records_.push_back({id, where, kind, log_time_us()});
@@ -827,6 +834,35 @@ void MixedModel::each_for_table(const std::string& name,
       if (message.ts_us >= std::max(erased_before_us, queue.pointer.expired_before))
         visit({partition, offset, message.ts_us}, message);
   }
+}
+
+MixedModel::Content MixedModel::Content::of(const MessageContent& content) {
+  return {.key = content.key.transform([](BytesView bytes) { return std::string(bytes); }),
+          .json = std::string(content.binary ? "" : content.value),
+          .is_null = content.is_null()};
+}
+
+MixedModel::LakeMessages MixedModel::lake_messages(const std::string& queue) const {
+  LakeMessages all;
+  for (const auto& [where, known] : partitions_) {
+    if (where.queue != queue) continue;
+    const auto add = [&](std::int64_t offset, const Message& message) {
+      const Record& record = records_[message.record];
+      const Bytes payload = record.tombstone ? "" : payload_of(record.id);
+      Content content = Content::of(record.tombstone ? MessageContent() : MessageContent::of(payload));
+      content.key = record.key;
+
+      // An erasure stores its row in its last step, and a restored node may have yet to repeat one.
+      const bool is_missing = message.lost || was_passed_over(queue, message.ts_us);
+      if (is_missing) content.fate = Content::Fate::lost;
+      if ((is_missing || (restored_ && message.ts_us < booted_us_)) && is_open(Request::Kind::erase, where))
+        content.fate = Content::Fate::perhaps_erased;
+      all[{where.partition, offset, message.ts_us}] = std::move(content);
+    };
+    for (const auto& [offset, message] : known.messages) add(offset, message);
+    for (const auto& [offset, message] : known.deleted) add(offset, message);
+  }
+  return all;
 }
 
 void MixedModel::check_row(const std::string& queue, const lake::ReadRecord& row) {

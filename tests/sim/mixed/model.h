@@ -65,6 +65,31 @@ class MixedModel {
   // A message that was removed before any node could read it is missing.
   using Messages = std::map<std::int64_t, Message>;
 
+  using RowId = std::tuple<std::string, std::int64_t, std::int64_t>;  // partition, offset and timestamp
+  // What a latest table needs of a message.
+  struct Content {
+    // Whether the history table gets it. One that is `lost` may have been read just before it left the log.
+    enum class Fate : std::uint8_t { mirrored, lost, perhaps_erased };
+    std::optional<std::string> key = {};
+    std::string json = {};  // empty for a binary or null value
+    bool is_null = false;
+    Fate fate = Fate::mirrored;
+
+    static Content of(const MessageContent& content);
+  };
+  using LakeMessages = std::map<RowId, Content>;
+  // What has happened to a queue's lake, on any node.
+  struct LakePast {
+    struct Erased {
+      std::int64_t asked_before = 0, done_before = 0;
+    };
+    LakeMessages rows;                                   // that the history table has had
+    std::map<std::string, Erased> erased;                // by partition
+    std::int64_t requested_us = 0, acknowledged_us = 0;  // of the latest table, at the last time
+    // By version of the latest table: where the history table began when that was first published.
+    std::map<std::string, std::int64_t> history_starts;
+  };
+
   MixedModel(Harness& harness, const MixedPlan& plan);
   // Returns the model of a node that is restored from a backup, after the one that this model has watched.
   // `began` and `ended` are the model of the backup's node, as it was when the backup did.
@@ -117,6 +142,8 @@ class MixedModel {
   void check_all_arrived();
 
   const Messages& messages(const PartitionName& where) const { return partitions_.at(where).messages; }
+  // Returns all messages that the queue's name has had in this log.
+  LakeMessages lake_messages(const std::string& queue) const;
   // Returns the first offset from `from` on that a fetch must return, or the partition's end.
   std::int64_t next_readable(const PartitionName& where, std::int64_t from) const;
   // Returns the first offset that a drained group must have been given, or the partition's end.
@@ -149,6 +176,7 @@ class MixedModel {
   // By queue and field id: what the first column with that id held. The lake outlives a restore, and so do
   // these.
   std::map<std::string, std::map<int, std::string>> field_meanings;
+  std::map<std::string, LakePast> lake_pasts;  // by queue; likewise
 
  private:
   struct Erasure {
@@ -173,7 +201,6 @@ class MixedModel {
     std::vector<std::pair<std::int64_t, Message>> deleted = {};
     std::int64_t deleted_us = -1;  // virtual time
   };
-  using RowId = std::tuple<std::string, std::int64_t, std::int64_t>;  // partition, offset and timestamp
   // One partition, before and after some entries.
   struct Change {
     PartitionName where;
@@ -224,7 +251,7 @@ class MixedModel {
 
   Harness* harness_;
   NodeState state_;
-  bool avro_ = false, has_limits_ = false, lake_option_ = false;
+  bool avro_ = false, has_limits_ = false, has_accounts_ = false, lake_option_ = false;
   std::string shape_;
   bool restored_ = false;
   std::int64_t booted_us_ = 0;  // wall time, of a restored node

@@ -279,6 +279,48 @@ void add_columns(Rng& rng, MixedPlan& plan, sink::UnitSettings& sink) {
     step.where = {queue.name, queue.partitions.front()};
 }
 
+// A mirrored queue has a latest table from the start, or gets one when it has a history. With no allowance
+// for replaced files the table lags, so that maintenance meets messages which it has yet to apply.
+void add_latest(Rng& rng, MixedPlan& plan, sink::SinkSettings& sink) {
+  const std::vector<std::string>& mirrored = sink.environment->queues;
+  const MixedPlan::Queue& queue =
+      mirrored.empty() ? plan.queues.front()
+                       : *std::ranges::find(plan.queues, mirrored.front(), &MixedPlan::Queue::name);
+  if (rng.chance(40)) sink.node.replaced_bytes_allowed = 0;
+  add_theme(rng, plan, Theme::latest, rng.pick({0, 0, 1, 3}));
+
+  auto story = rng.pick<ActorNames>({
+      {"produce-many", "await-mirror", "await-latest", "push", "erase", "produce", "push"},
+      {"push", "produce-many", "await-mirror", "back-up", "produce", "await-latest", "erase", "push"},
+      {"push", "back-up", "produce-many", "await-mirror", "await-latest", "produce", "push"},
+      {"expire-table", "produce-many", "await-mirror", "push", "wait", "produce", "wait", "push",
+       "await-expiry"},
+      {"produce", "await-mirror", "push", "await-mirror", "produce", "compact-table", "push", "wait", "push"},
+      // Messages are lost, and then an erasure meets two versions.
+      {"produce-many", "await-mirror", "await-latest", "stop-sink", "push", "force-purge", "produce", "push",
+       "await-mirror", "erase"},
+      {"push", "await-mirror", "stop-sink", "produce", "force-purge", "push", "await-mirror",
+       "acknowledge-gaps"},
+  });
+  if (plan.has(Theme::names) && rng.chance(30))
+    story = {"produce-many", "await-mirror", "await-latest", "delete-queue", "drop-table", "wait", "push"};
+  story.insert(story.begin() + rng.pick({0, 0, 2}), "request-latest");
+  for (MixedPlan::Step& step : plan.scripts.emplace_back(script_of(story, plan)))
+    step.where = {queue.name, queue.partitions[rng.below(queue.partitions.size())]};
+}
+
+// A history has a few keys and a few KB, and draw_bounds() seldom shrinks all of these together.
+void draw_latest_bounds(Rng& rng, sink::Bounds& bounds) {
+  const auto shrink = [&rng](auto& bound, std::initializer_list<std::int64_t> sizes) {
+    const std::int64_t size = std::data(sizes)[rng.below(sizes.size())];
+    if (rng.chance(40)) bound.shrink_to(std::min(size, static_cast<std::int64_t>(bound.get())));
+  };
+  shrink(bounds.latest_file_rows, {1, 2, 3});
+  shrink(bounds.latest_run_bytes, {1, 2'000});
+  shrink(bounds.latest_block_bytes, {1, 300});
+  shrink(bounds.latest_backlog_bytes, {1, 5'000});
+}
+
 // A sync fails, the node restarts and goes on, and then the power fails. Unless the restart was a reboot, it
 // has found what the sync dropped in the page cache.
 void add_failed_sync(Rng& rng, HistoryPlan& plan) {
@@ -420,12 +462,15 @@ HistoryPlan make_mixed_plan(std::uint64_t seed, Nodes nodes) {
   const bool has_connectors = seed % 11 == 7;
   if (Rng lake(seed, "mixed lake option"); plan.lake.sink && !has_connectors && lake.chance(25))
     add_lake_option(lake, mixed, *plan.lake.sink->environment);
+  Rng latest(seed, "mixed latest");
+  if (plan.lake.sink && latest.chance(50)) add_latest(latest, mixed, *plan.lake.sink);
 
   if (Rng sync(seed, "mixed failed sync"); !plan.cluster && sync.chance(20)) add_failed_sync(sync, plan);
   if (plan.cluster) draw_lossless_recovery(seed, plan);
   if (plan.cluster) draw_damaged_tails(seed, plan);
   Rng bounds(seed, "mixed bounds");
   draw_bounds(bounds, plan.node);
+  if (mixed.has(Theme::latest)) draw_latest_bounds(latest, plan.node.sink_bounds);
   mixed.avro = draw_registry(plan);
   mixed.disks_fill = fills_disks(plan);
   mixed.disks_return = disks_return(plan);

@@ -12,6 +12,7 @@ namespace queen::sim {
 enum class Theme : std::uint8_t {
   core,       // in every seed
   columns,    // payloads that change their shape, and tables with automatic columns
+  latest,     // tables of latest rows
   limits,     // options that delay or refuse deliveries and pushes
   names,      // deleting partitions, groups and queues, and using their names again
   services,   // the less common commands

@@ -89,6 +89,26 @@ std::int64_t tree_of_intent(std::string_view intent) {
   return tree ? integer_of(*tree).value_or(0) : 0;
 }
 
+void read_latest(const store::Store& rows, const std::string& queue, const LakeState& earlier,
+                 LakeState& out) {
+  const auto row_at = [&](const std::string& key) { return machine::sink_row(rows, kDefaultTenant, key); };
+  if (const auto request = row_at(latest::request_key(queue)))
+    out.latest_request = latest::parse_request(request->value).value();
+  if (const auto pointer = row_at(latest::pointer_key(kMixedSink, queue))) {
+    out.latest_version = pointer->version;
+    out.latest = pointer->version == earlier.latest_version ? earlier.latest
+                                                            : latest::parse_pointer(pointer->value).value();
+  }
+  if (!out.latest_request) return;
+
+  if (const auto policy = row_at(sink::table_policy_key(queue)))
+    out.dropped_before = sink::parse_table_policy(policy->value).value().drop_before;
+  if (const auto row = row_at(sink::lease_key(kMixedSink, queue))) {
+    const sink::LeaseRow lease = sink::parse_lease_row(row->value).value();
+    out.owner = fmt::format("{} {}", lease.instance, lease.incarnation);
+  }
+}
+
 LakeState read_lake(const store::Store& rows, const std::string& queue, const LakeState& earlier,
                     const crypto::PayloadCipher* cipher) {
   const auto row_at = [&](const std::string& key) { return machine::sink_row(rows, kDefaultTenant, key); };
@@ -115,6 +135,7 @@ LakeState read_lake(const store::Store& rows, const std::string& queue, const La
       out.records_lost += sink::parse_loss_count(total->value).value().records;
   out.has_unknown_loss = row_at(sink::unknown_loss_key(kMixedSink, queue)).has_value();
   out.continuation_asked = row_at(sink::continue_key(kMixedSink, queue)).has_value();
+  read_latest(rows, queue, earlier, out);
   return out;
 }
 

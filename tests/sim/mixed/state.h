@@ -2,6 +2,7 @@
 // source know the store's tables.
 #pragma once
 
+#include "latest_format/documents.h"
 #include "sim/mixed/plan.h"
 #include "sink_format/documents.h"
 #include "store/schema/base_rows.h"
@@ -80,6 +81,11 @@ struct LakeState {
   bool has_unknown_loss = false;
   bool continuation_asked = false;
   bool has_remnants = false;
+  std::string owner;  // the instance that holds the lease, with its incarnation
+  std::int64_t dropped_before = 0;
+  std::optional<latest::Request> latest_request;
+  std::uint64_t latest_version = 0;  // of the row of `latest`
+  std::optional<latest::Pointer> latest;
 };
 
 struct QueueState : LakeState {

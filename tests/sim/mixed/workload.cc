@@ -106,15 +106,19 @@ class MixedRun {
   }
 
   // A sink does not continue a lake that lacks records of the log, until an operator accepts their loss.
+  // Neither does it give up the rows of a latest table whose objects have been deleted since the backup.
   Task<void> answer_refusals() {
     if (!stage_.model.is_restored()) co_return;
     for (const std::string& queue : mirrored_) {
       const std::string status = stage_.harness.node.sink_status(0);
+      const Turn turn = turn_for({queue, ""});
+      if (status.contains("latest --rebuild") && auditor_.latest().is_damaged(queue))
+        co_await rebuild_latest(turn);
+
       const bool is_refused = status.find("--accept-loss") != std::string::npos;
       if (!is_refused || state().queues.at(queue).continuation_asked || !answered_.insert(queue).second)
         continue;
       stage_.harness.mixed_counts.add(MixedEvent::continuation_refused);
-      const Turn turn = turn_for({queue, ""});
       co_await continue_lake(turn, true);
     }
   }
@@ -236,6 +240,20 @@ class MixedRun {
     }
   }
 
+  // An operator accepts that messages are missing, if some are.
+  Task<void> await_latest_tables() {
+    for (const std::string& queue : mirrored_) {
+      const Turn turn = turn_for({queue, ""});
+      for (std::string work; !(work = auditor_.latest().pending_work(queue)).empty();) {
+        const QueueState& now = turn.queue();
+        const bool has_lost = now.records_lost > 0 || now.has_unknown_loss ||
+                              (stage_.model.is_restored() && now.pointer.expired_before > 0);
+        if (has_lost) co_await acknowledge_gaps(turn);
+        co_await wait_for("a latest table catches up", fmt::format("{} in {}", work, queue));
+      }
+    }
+  }
+
   Task<void> await_honest_status() {
     for (const std::string& queue : mirrored_) {
       auditor_.check_table(queue);
@@ -278,6 +296,7 @@ class MixedRun {
 
     co_await push_again();
     co_await await_background_work();
+    if (stage_.plan.has(Theme::latest)) co_await await_latest_tables();
     co_await await_honest_status();
   }
 

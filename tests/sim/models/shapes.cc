@@ -60,12 +60,15 @@ void change_shape(Rng& rng, std::string& shape) {
 }
 
 std::string shaped_fields(std::string_view transaction_id) {
+  std::string members;
+  if (const std::size_t account = transaction_id.find(kAccountMark); account != transaction_id.npos)
+    members = fmt::format(R"(,"{}":{})", kAccountField, transaction_id[account + kAccountMark.size()]);
+
   const std::size_t mark = transaction_id.find(kShapeMark);
-  if (mark == transaction_id.npos) return "";
+  if (mark == transaction_id.npos) return members;
   const std::string_view shape = transaction_id.substr(mark + kShapeMark.size());
   SeededRandom random(xxh3_64(transaction_id));
 
-  std::string members;
   for (std::size_t i = 0; i < std::size(kShapedFields); ++i) {
     const auto& [first, changed] = kShapedFields[i];
     if (shape[i] == '1') members.append(",").append(first);

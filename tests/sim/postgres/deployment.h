@@ -14,6 +14,7 @@ inline constexpr const char* kConnectorThread = "queen-pg";
 // The source's queues: for the events of all tables, and for the rows of the outbox.
 inline constexpr const char* kChanges = "changes";
 inline constexpr const char* kOrders = "orders";
+inline constexpr const char* kLakeSink = "default";
 
 class Deployment {
  public:

@@ -1,9 +1,12 @@
 #include "sim/postgres/operator.h"
 
 #include "broker/health.h"
+#include "json/pointer.h"
 #include "query/browse/dead_letters.h"
 #include "query/state/state_reads.h"
+#include "sim/postgres/consumer.h"
 #include "sim/postgres/source_session.h"
+#include "sink_runtime/io/calls.h"
 
 namespace queen::sim::pg {
 namespace {
@@ -271,6 +274,24 @@ Task<void> Operator::seek_back() {
     body.since_us = 0;
     co_await submit<machine::SeekOutcome>(*client_, std::move(body), kRequestUs);
   }
+}
+
+Task<void> Operator::continue_lakes() {
+  SimNode* leader = deployment_.leader();
+  if (leader == nullptr) co_return;
+  machine::KvCommand body;
+  body.by_broker = true;
+
+  for (std::size_t sink = 0; sink < leader->sinks(); ++sink) {
+    const std::string status = leader->sink_status(sink);
+    const auto queues = value_at_pointer(status, std::array<std::string, 3>{"sinks", "0", "queues"});
+    for (const JsonValue& queue : queues.and_then(elements_of).value_or(std::vector<JsonValue>())) {
+      if (!queue.text.contains("lake continue")) continue;
+      body.ops = {sink::kv_put(sink::continue_key(kLakeSink, text_at(queue.text, {"name"}).value()),
+                               encode(sink::ContinueRequest{.accept_loss = true}), std::nullopt)};
+    }
+  }
+  if (!body.ops.empty()) co_await submit<machine::KvOutcome>(*client_, std::move(body), kRequestUs);
 }
 
 Task<void> Operator::redrive() {

@@ -26,6 +26,8 @@ class Operator {
   Task<void> seek_back();
   // It is a violation if a dead letter is not poison, or is one of the mode `cdc`.
   Task<void> redrive();
+  // Continues the lake of each queue whose sink says that it needs that, as after a restore of the broker.
+  Task<void> continue_lakes();
 
   struct Wanted {
     bool enabled = true;

@@ -166,10 +166,29 @@ void add_sweep_race(Rng& rng, PostgresPlan& plan, std::uint64_t turn) {
                             .migration = {pg::Command::truncate_leaf, pg::Moment::any}});
 }
 
+// A queue with the events of two tables can have no latest table.
+void add_lake(Rng& rng, HistoryPlan& plan) {
+  sink::UnitSettings& unit = *plan.lake.sink->environment;
+  unit.holds = unit.all_queues = true;
+  unit.queues.clear();
+  unit.max_window_us = rng.pick({100 * kMsUs, 300 * kMsUs});
+  plan.bucket.denies = plan.degraded_bucket.denies = false;  // a sink that is denied rests for a minute
+  if (rng.chance(50)) plan.node.sink_bounds.latest_file_rows.shrink_to(rng.pick({2, 8}));
+  if (rng.chance(20)) plan.node.sink_bounds.latest_run_bytes.shrink_to(2'000);
+  if (rng.chance(30)) plan.node.sink_bounds.latest_backlog_bytes.shrink_to(1);
+
+  PostgresPlan& postgres = *plan.postgres;
+  postgres.lake_bucket = unit.bucket;
+  if (rng.chance(60)) postgres.source.max_bundle_messages = 1000;
+  std::erase_if(postgres.incidents,
+                [](const Incident& one) { return one.kind == Incident::Kind::add_table; });
+  for (Incident& incident : postgres.incidents) incident.migration.is_of_extras = false;
+}
+
 // The faults of lake maintenance are mostly those of its sinks. A source's rules need changes of the owner.
 void add_owner_faults(Rng& rng, HistoryPlan& plan) {
-  std::erase_if(plan.faults, [](const Fault& fault) {
-    return fault.kind == Fault::Kind::sink_freeze || fault.kind == Fault::Kind::bucket;
+  std::erase_if(plan.faults, [&plan](const Fault& fault) {
+    return !plan.lake.sink && (fault.kind == Fault::Kind::sink_freeze || fault.kind == Fault::Kind::bucket);
   });
   if (!plan.cluster) return;
 
@@ -232,12 +251,14 @@ HistoryPlan make_postgres_plan(std::uint64_t seed) {
   HistoryPlan plan = maintained_lake_plan(rng, nodes, rng.between(2 * kSecondUs, 3 * kSecondUs));
   plan.seed = seed;
   plan.encrypted = rng.chance(30);
-  plan.lake.sink.reset();
+  Rng lake(seed, "postgres lake");
+  if (lake.chance(70)) plan.lake.sink.reset();
   add_owner_faults(rng, plan);
   draw_postgres(plan);
   if (seed % 8 == 7) add_absent_standby(*plan.postgres);
   if (seed % 8 == 3) add_repair_race(rng, *plan.postgres, seed / 8);
   if (seed % 16 == 5) add_sweep_race(rng, *plan.postgres, seed / 16);
+  if (plan.lake.sink) add_lake(lake, plan);
 
   if (nodes == Nodes::one && rng.chance(20))
     plan.postgres->incidents.push_back({.kind = Incident::Kind::restore_broker,

@@ -56,6 +56,13 @@ struct PostgresPlan {
   bool deduplicates = false;  // some rows of the outbox have transaction ids, and repeat earlier rows
   std::vector<postgres::SinkSettings> sinks;  // one in the mode `cdc` reads the changes, any other the outbox
 
+  // The bucket of a sink with the defaults of `--lake`, which gives `items` a latest table; or empty.
+  std::string lake_bucket;
+  // Returns whether a bundle may have a part of a transaction.
+  bool splits_transactions() const {
+    return source.max_bundle_messages < 100 || has(Incident::Kind::fill_queues);
+  }
+
   // What happens when a sweep is about to delete its first row.
   enum class SweepRace : std::uint8_t { none, session_ends, row_returns };
   SweepRace sweep_race = SweepRace::none;

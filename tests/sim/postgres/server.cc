@@ -8,18 +8,18 @@ namespace {
 // All records have one size, so that after a restore other transactions often commit at the same positions.
 constexpr Lsn kRecordBytes = 64;
 
-void apply_change(Relation& relation, const Change& change, std::uint64_t xid) {
-  if (change.becomes) relation = *change.becomes;
-  if (change.old_key) relation.rows.erase(*change.old_key);
-  if (change.row) relation.rows[key_of(*change.row)] = {.values = *change.row, .xmin = xid};
-}
-
 void make_visible(Data& data, const Transaction& transaction) {
   for (const Change& change : transaction.changes)
     apply_change(data.tables.at(static_cast<std::size_t>(change.table)), change, transaction.xid);
 }
 
 }  // namespace
+
+void apply_change(Relation& relation, const Change& change, std::uint64_t xid) {
+  if (change.becomes) relation = *change.becomes;
+  if (change.old_key) relation.rows.erase(*change.old_key);
+  if (change.row) relation.rows[key_of(*change.row)] = {.values = *change.row, .xmin = xid};
+}
 
 // The stream has only the low 32 bits of an id, and in some histories those wrap around.
 Server::Server(Scheduler& scheduler, std::uint64_t seed, bool has_partitions)

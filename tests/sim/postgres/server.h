@@ -36,6 +36,8 @@ struct Change {
   bool is_streamed() const { return is_published && (!becomes || command == Command::truncate); }
 };
 
+void apply_change(Relation& relation, const Change& change, std::uint64_t xid);
+
 // From pg_logical_emit_message().
 struct Emitted {
   std::string prefix, content = {};

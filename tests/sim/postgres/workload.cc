@@ -1,5 +1,6 @@
 // Runs the application and the incidents of a plan. Then the connectors must catch up, with no other help
 // than a resync after a gap that they have reported. At last they are deleted, and the queues are checked.
+#include "sim/postgres/latest_rows.h"
 #include "sim/postgres/migrator.h"
 #include "sim/postgres/operator.h"
 #include "sim/postgres/oracle.h"
@@ -57,6 +58,7 @@ class PostgresWorkload final : public Workload {
     has_queues_ = true;
     while (!harness_.quiet) {
       co_await operator_.tend();
+      if (is_broker_restored_) co_await operator_.continue_lakes();
       co_await sleep(kTendUs);
     }
   }
@@ -194,6 +196,7 @@ class PostgresWorkload final : public Workload {
     constexpr std::int64_t kPatienceUs = 90 * kSecondUs;  // a failed connector waits for up to 10 s
     for (const std::int64_t until_us = now_us() + kPatienceUs;; co_await sleep(kTendUs)) {
       std::string what = co_await operator_.tend();
+      if (is_broker_restored_) co_await operator_.continue_lakes();
       if (!operator_.wanted.nothing) co_await operator_.redrive();
       SimNode* leader = deployment_.leader();
       if (what.empty()) what = leader != nullptr ? pending(*leader) : "a leader";
@@ -287,6 +290,13 @@ class PostgresWorkload final : public Workload {
     return await_source("a source recovers", 0);
   }
 
+  // A source that has begun under the last release gets no latest table by default.
+  Task<void> await_latest_table() {
+    return await("a latest table ends with its table", [this](SimNode&) {
+      return operator_.has_met_upgrade && !latest_.exists() ? "" : latest_.difference();
+    });
+  }
+
   Task<void> settle() {
     server_.host.faults = target_.host.faults = {};
     target_.rejects_poison = false;
@@ -302,6 +312,7 @@ class PostgresWorkload final : public Workload {
     server_.write_elsewhere();
     co_await await_source("the slot's lag ends", server_.data().wal_end);
     note_ending();
+    if (!plan_.lake_bucket.empty()) co_await await_latest_table();
 
     auto sinks = await("a sink recovers", [this](SimNode& leader) { return sink_work(leader); });
     co_await std::move(sinks);
@@ -348,6 +359,7 @@ class PostgresWorkload final : public Workload {
   pg::Application application_{harness_, server_, plan_};
   pg::Migrator migrator_{harness_, server_, application_, plan_};
   pg::Operator operator_{deployment_, plan_};
+  pg::LatestRows latest_{deployment_, plan_};
 };
 
 }  // namespace

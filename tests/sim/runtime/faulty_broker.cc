@@ -90,6 +90,12 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
   std::vector<std::string> announced_types(const std::string& queue) const override {
     return port_->announced_types(queue);
   }
+  std::vector<machine::CheckedTable> checked_tables(const std::string& queue) const override {
+    return port_->checked_tables(queue);
+  }
+  std::optional<machine::KvFound> applied_row(const std::string& key) const override {
+    return port_->applied_row(key);
+  }
   std::int64_t hold_us(const std::string& queue, const std::string& sink) const override {
     return port_->hold_us(queue, sink);
   }

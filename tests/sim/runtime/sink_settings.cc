@@ -158,6 +158,7 @@ sink::SinkSettings round_trip_settings(Trace& trace, const sink::SinkSettings& w
   settings->environment->target_bytes = wanted.environment->target_bytes;
   settings->node.memory_bytes = wanted.node.memory_bytes;
   settings->node.unknown_schema_wait_us = wanted.node.unknown_schema_wait_us;
+  settings->node.replaced_bytes_allowed = wanted.node.replaced_bytes_allowed;
   return *settings;
 }
 

@@ -1,6 +1,7 @@
 // Operators who move groups, pause them, handle dead letters, remove messages, partitions, groups and
 // queues, and change tables.
 #include "sim/mixed/actors/steps.h"
+#include "sim/models/shapes.h"
 #include "sink_runtime/io/calls.h"
 
 namespace queen::sim {
@@ -230,6 +231,53 @@ Task<void> change_table_policy(Turn turn) {
   return put_sink_row(turn, sink::table_policy_key(policy.queue), encode(policy));
 }
 
+// As the route does, it drops only the table of a deleted queue. The model does not follow what that does to
+// remnants and to the ids of columns.
+Task<void> drop_table(Turn turn) {
+  const MixedPlan& plan = turn.stage.plan;
+  if (turn.queue().kind != QueueKind::absent || plan.lake_option || plan.has(Theme::columns)) co_return;
+
+  sink::TablePolicy& policy = turn.stage.policies[turn.where.queue];
+  policy.queue = turn.where.queue;
+  policy.drop_before = turn.model().state().time_us;
+  policy.retention_seconds = 0;
+  turn.model().began({Request::Kind::expire_table, {policy.queue, ""}});
+  turn.count(MixedEvent::table_dropped);
+  co_await put_sink_row(turn, sink::table_policy_key(policy.queue), encode(policy));
+}
+
+Task<void> store_latest_request(Turn turn, const latest::Request& request) {
+  return put_sink_row(turn, latest::request_key(turn.where.queue), encode(request));
+}
+
+// The table is built again, even if it has that key.
+Task<void> request_latest(Turn turn) {
+  using enum latest::KeyKind;
+  latest::Request request{.queue = turn.where.queue,
+                          .key = turn.rng().pick({partition, key, pointers}),
+                          .requested_at = turn.model().state().time_us};
+  if (request.key == pointers) request.pointers = {fmt::format("/{}", kAccountField)};
+  return store_latest_request(turn, request);
+}
+
+Task<void> change_latest_request(Turn turn, void (*change)(latest::Request&, std::int64_t now_us)) {
+  std::optional<latest::Request> request = turn.queue().latest_request;
+  if (!request || !request->enabled) co_return;
+  change(*request, turn.model().state().time_us);
+  co_await store_latest_request(turn, *request);
+}
+
+Task<void> turn_latest_off(Turn turn) {
+  return change_latest_request(turn, [](latest::Request& request, std::int64_t) { request.enabled = false; });
+}
+
+Task<void> await_latest(Turn turn) {
+  return await_state(turn, [turn] {
+    const auto& pointer = turn.queue().latest;
+    return !turn.queue().mirrored || (pointer && pointer->through >= turn.queue().pointer.t_end);
+  });
+}
+
 Task<void> store_columns(Turn turn) {
   const sink::ColumnsRow& row = turn.stage.columns[turn.where.queue];
   return put_sink_row(turn, sink::columns_key(turn.where.queue), encode(row));
@@ -278,6 +326,12 @@ constexpr Actor kOperators[] = {
     {"declare-column", 1, declare_column, Theme::columns},
     {"drop-column", 2, drop_column, Theme::columns},
     {"make-column-text", 2, make_column_text, Theme::columns},
+    {"request-latest", 1, request_latest, Theme::latest},
+    {"rebuild-latest", 1, rebuild_latest, Theme::latest},
+    {"turn-latest-off", 1, turn_latest_off, Theme::latest},
+    {"acknowledge-gaps", 1, acknowledge_gaps, Theme::latest},
+    {"drop-table", 0, drop_table, Theme::latest},
+    {"await-latest", 0, await_latest, Theme::latest},
     {"operate", 2, operate, Theme::limits},
     {"pause", 2, pause, Theme::limits},
     {"resume", 1, resume, Theme::limits},
@@ -341,6 +395,16 @@ Task<void> delete_group(Turn turn) {
   const auto result =
       co_await actor::order_removal(turn, "the deletion of a group", request, std::move(body));
   if (result && result->outcome.registration_deleted) turn.count(MixedEvent::group_deleted);
+}
+
+Task<void> acknowledge_gaps(Turn turn) {
+  return actor::change_latest_request(
+      turn, [](latest::Request& request, std::int64_t now_us) { request.acknowledged_at = now_us; });
+}
+
+Task<void> rebuild_latest(Turn turn) {
+  return actor::change_latest_request(
+      turn, [](latest::Request& request, std::int64_t now_us) { request.requested_at = now_us; });
 }
 
 Task<void> continue_lake(Turn turn, bool accept_loss) {
