@@ -4,9 +4,8 @@ import contextlib
 
 import pytest
 
-from current_rows import current_rows_query
 from guides import Reader, Step, steps
-from harness import Broker
+from harness import ROOT, Broker
 from postgres import Postgres
 from waiting import wait_until
 
@@ -21,9 +20,10 @@ def shows_its_output(reader: Reader, step: Step) -> bool:
     return False
 
 
-def test_the_view_is_the_query_that_the_tests_of_the_source_use():
+def test_the_readme_names_the_table_that_the_guide_queries():
     [query] = [step.bash for step in steps(PAGE) if step.bash.startswith("duckdb ")]
-    assert f"CREATE VIEW current_rows AS {current_rows_query('lake.queen.orders').strip()};" in query
+    assert "FROM lake.latest.orders " in query
+    assert "`SELECT * FROM lake.latest.orders`" in (ROOT / "README.md").read_text()
 
 
 @pytest.mark.full

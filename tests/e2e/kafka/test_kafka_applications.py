@@ -7,7 +7,6 @@ import datetime
 import decimal
 import json
 import pathlib
-import re
 import subprocess
 
 import pytest
@@ -19,9 +18,10 @@ from backups import queenctl
 from cluster import Cluster
 from column_tables import AUTOMATIC, Table, without_empty
 from compacted import read_to_end, set_configs
-from harness import ROOT, new_session
+from harness import new_session
 from iceberg_readers import ICEBERG, DuckDb, PyIceberg
 from kafka_support import AGAINST_APACHE, Kafka, application, bootstrap_of, class_path, java, kafka_env
+from latest_status import latest_of, turn_on_latest
 from ports import free_port
 from postgres import PROGRAMS, Postgres
 from test_kafka_transactions import begin
@@ -291,12 +291,11 @@ def test_debezium_brings_each_change_of_a_table_into_iceberg_once(servers, postg
 def test_the_latest_state_of_debeziums_changes_equals_the_table(
     make_broker, bucket, postgres, tmp_path, partitions, config
 ):
-    broker = make_broker(**kafka_env(), **bucket.settings(CHANGES, **ICEBERG)).start()
+    broker = make_broker(**kafka_env(), **bucket.settings(CHANGES, **ICEBERG, QUEEN_S3_MAINTENANCE="true")).start()
     kafka, (port, sql), url = Kafka(bootstrap_of(broker)), postgres, f"http://127.0.0.1:{free_port()}"
     kafka.topic(partitions, config, CHANGES)
-    [latest] = re.findall(
-        r"^```sql latest-by-key\n(.*?);\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S
-    )
+    turn_on_latest(broker, CHANGES, "key")
+    latest = f'lake.latest."{CHANGES}"'
     reader, columns = DuckDb(broker.url(""), broker.settings), []
 
     def add_column(name: str, kind: str) -> None:
@@ -309,11 +308,11 @@ def test_the_latest_state_of_debeziums_changes_equals_the_table(
             tuple(json.loads(row, parse_float=decimal.Decimal).values())
             for row in sql(f"SELECT row_to_json(one) FROM ({select} orders ORDER BY id) one").splitlines()
         ]
-        query = f"{select} ({latest.replace('orders', CHANGES)}) ORDER BY id"
+        query = f"{select} {latest} ORDER BY id"
         wait_until(
             lambda: (
-                reader.tables()
-                and set(columns) <= set(reader.connection.sql(f'FROM lake.queen."{CHANGES}"').columns)
+                latest_of(broker, CHANGES).get("metadata")
+                and set(columns) <= set(reader.connection.sql(f"FROM {latest}").columns)
                 and reader.connection.execute(query).fetchall()
             ),
             lambda rows: rows == table,

@@ -1,16 +1,15 @@
-"""Decoded values in responses and in queenctl, suggested columns, and the guide's queries for the latest state."""
+"""Decoded values in responses and in queenctl, suggested columns, and the latest table of such values."""
 
 import contextlib
 import decimal
-import re
 
 import pytest
 
 from cluster import Cluster
 from ctl_runner import Ctl
-from harness import ROOT
 from iceberg_readers import ICEBERG, DuckDb, wait_committed
 from kafka_support import Kafka, bootstrap_of, kafka_env
+from latest_status import turn_on_latest, wait_latest
 from proxy import start_proxy
 from queue_ops import b64, configure
 from schema_registry import avro_record
@@ -20,6 +19,7 @@ from waiting import wait_until
 pytestmark = pytest.mark.xdist_group("readers")
 
 NO_WINDOW = {**ICEBERG, "QUEEN_S3_MAX_WINDOW_MS": "600000"}
+MAINTAINED = {**ICEBERG, "QUEEN_S3_MAINTENANCE": "true"}
 ADA, BOB = {"name": "ada", "total": 2**53 + 1}, {"name": "bob", "total": 5}
 UNKNOWN_ID = b"\0\0\0\x7f\0\0"
 SEARCH = "/api/v1/resources/queues/orders/search"
@@ -46,10 +46,12 @@ def fetch(node, **options) -> list[dict]:
     ]
 
 
-def guide_query(entity: str) -> str:
-    return re.search(
-        rf"^```sql latest-by-{entity}\n(.*?)\n```$", (ROOT / "docs/guides/iceberg.md").read_text(), re.M | re.S
-    )[1]
+def latest_rows(node, key: str, columns: str) -> list[tuple]:
+    turn_on_latest(node, "orders", key)
+    wait_latest(node, "orders", phase="current")
+    return sorted(
+        DuckDb(node.url(""), node.settings).connection.sql(f"SELECT {columns} FROM lake.latest.orders").fetchall()
+    )
 
 
 def test_every_view_decodes_before_the_first_window_and_none_waits_for_the_registry(make_broker, bucket, registry):
@@ -208,7 +210,7 @@ def test_suggested_columns_are_appended_and_fit_the_values(make_broker, bucket, 
 @pytest.mark.sample(1)
 @pytest.mark.parametrize("partitioning", ["number", "key"])
 def test_the_latest_state_of_each_key(make_broker, bucket, registry, partitioning):
-    node = make_broker(**bucket.settings("orders", **ICEBERG), **registry.settings, **kafka_env()).start()
+    node = make_broker(**bucket.settings("orders", **MAINTAINED), **registry.settings, **kafka_env()).start()
     kafka, (ada, bob) = Kafka(bootstrap_of(node)), map(registry.avro("orders", ORDER).encode, (ADA, BOB))
     changes = {
         "updated": [ada, bob],
@@ -222,17 +224,12 @@ def test_the_latest_state_of_each_key(make_broker, bucket, registry, partitionin
     kafka.produce(kafka.topic(2, {"queen.partitioning": partitioning}, "orders"), records)
     kafka.produce("orders", [{"key": "moved", "value": bob, "partition": 1}])  # a lower offset in a numbered topic
     wait_committed(node, "orders", len(records) + 1)
-    state = (
-        DuckDb(node.url(""), node.settings)
-        .connection.sql(guide_query("key"))
-        .select("decode(_key), payload->>'name'")
-        .fetchall()
-    )
-    assert sorted(state) == [("moved", "bob"), ("revived", "ada"), ("undecodable", None), ("updated", "bob")]
+    state = latest_rows(node, "key", "decode(_key), payload->>'name'")
+    assert state == [("moved", "bob"), ("revived", "ada"), ("undecodable", None), ("updated", "bob")]
 
 
 def test_the_latest_state_of_each_partition(make_broker, bucket):
-    node = make_broker(**bucket.settings("orders", **ICEBERG)).start()
+    node = make_broker(**bucket.settings("orders", **MAINTAINED)).start()
     changes = {"updated": [1, 2], "deleted": [3, None], "recreated": [4, 5]}
     node.push(
         [
@@ -245,10 +242,5 @@ def test_the_latest_state_of_each_partition(make_broker, bucket):
     assert node.session.delete(node.url("/api/v1/resources/queues/orders/partitions/recreated?force=true")).ok
     node.push([{"queue": "orders", "partition": "recreated", "payload": 6}])
     wait_committed(node, "orders", 7)
-    state = (
-        DuckDb(node.url(""), node.settings)
-        .connection.sql(guide_query("partition"))
-        .select("partition", "payload")
-        .fetchall()
-    )
-    assert sorted(state) == [("recreated", "6"), ("updated", "2")]
+    state = latest_rows(node, "partition", "partition, payload")
+    assert state == [("recreated", "6"), ("updated", "2")]
