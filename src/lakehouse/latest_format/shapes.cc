@@ -101,7 +101,7 @@ ShapeFinder::ShapeFinder(const Definition& definition, const ShapeOrigin& origin
 std::vector<SourceColumn> ShapeFinder::source_columns(int& last_field_id) const {
   const std::vector<SourceColumn> before = former_ ? former_->columns : std::vector<SourceColumn>();
   lake::Columns present;
-  std::ranges::transform(before, std::back_inserter(present), column_of);
+  for (const SourceColumn& column : before) present.emplace_back(column_of(column)).id = column.id;
   const Column sized = decimals_.sized(announced_.payload, present);
 
   std::vector<SourceColumn> columns = next_.columns;
