@@ -35,6 +35,7 @@ queen_add_module(cli
   lake/broker_log.cc
   lake/commands.cc
   lake/connection.cc
+  lake/latest.cc
   lake/maintenance.cc
   lake/report.cc
   lake/restore_broker.cc

@@ -10,8 +10,10 @@
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
+#include "cli/framework/interrupt.h"
 #include "cli/framework/user_json.h"
 #include "cli/framework/yaml.h"
+#include "cli/lake/latest.h"
 #include "json/writer.h"
 
 namespace queen::cli {
@@ -22,7 +24,23 @@ struct Change {
   std::string_view action;
   std::string detail = {};
   std::vector<Request> requests = {};
+  // Turns on the latest table of a source, which a later manifest may create.
+  std::optional<Request> after_connectors = {};
+
+  bool is_needed() const { return !requests.empty() || after_connectors; }
 };
+
+// Returns the field `key` of the route for a Queue's field `latest`, or an empty string for `off`.
+Result<std::string> latest_key_of(JsonView latest) {
+  if (latest.text() == "off" || latest.json() == "false") return std::string();
+
+  std::vector<std::string> parts;
+  for (const JsonView part : latest.elements()) parts.push_back(part.text());
+  if (parts.empty()) parts.push_back(latest.text());
+  auto key = latest_key_json(parts);
+  if (!key) return Error{Errc::invalid, "latest must be off or a key; " + key.error().what};
+  return key;
+}
 
 Status check_options(std::string_view field, JsonView options, const std::vector<Option>& known) {
   if (!options.is_null() && options.kind() != JsonKind::object)
@@ -64,7 +82,9 @@ Status check_manifest(JsonView manifest) {
   if (kind == "Queue") {
     for (const auto& [name, value] : manifest["options"].fields())
       if (value.is_null()) return Error{Errc::invalid, name + " has no value"};
-    Status known = check_field_names(manifest, {"kind", "name", "options"});
+    if (!manifest["latest"].is_null())
+      if (const auto key = latest_key_of(manifest["latest"]); !key) return key.error();
+    Status known = check_field_names(manifest, {"kind", "name", "options", "latest"});
     return known ? check_options("options", manifest["options"], queue_options()) : known;
   }
 
@@ -96,7 +116,7 @@ Expected<std::string> get_if_exists(Invocation& in, std::string path) {
   return std::move(response->body);
 }
 
-Expected<Change> plan_queue(Invocation& in, JsonView manifest) {
+Expected<Change> plan_queue_options(Invocation& in, JsonView manifest) {
   const std::string name = manifest["name"].text();
   const auto body = get_if_exists(in, "/api/v1/resources/queues/" + percent_encode_name(name));
   if (!body) return body.error();
@@ -116,6 +136,59 @@ Expected<Change> plan_queue(Invocation& in, JsonView manifest) {
   add_field(request.body, "queue", json_string(name));
   if (!manifest["options"].is_null()) add_field(request.body, "options", manifest["options"].json());
   return Change{body->empty() ? "create" : "update", fmt::to_string(fmt::join(differences, ", ")), {request}};
+}
+
+// Returns the present key in the form of latest_key_of(), or nullopt if the table is neither on nor turned
+// off.
+Expected<std::optional<std::string>> present_latest_key(Invocation& in, const std::string& path) {
+  const auto table = get_if_exists(in, path);
+  if (!table) return table.error();
+  if (!table->empty()) {
+    auto key = latest_key_of(JsonView(*table)["key"]);
+    if (!key) return key.error();
+    return std::optional(*std::move(key));
+  }
+
+  const auto trial = in.send({.method = "DELETE", .path = path + "?dryRun=true", .retry = Retry::idempotent});
+  if (!trial) return trial.error();
+  const bool is_off = trial->ok() && !JsonView(trial->body)["changed"].is_true();
+  return is_off ? std::optional(std::string()) : std::nullopt;
+}
+
+Expected<Change> plan_queue(Invocation& in, JsonView manifest) {
+  auto change = plan_queue_options(in, manifest);
+  if (!change || manifest["latest"].is_null()) return change;
+
+  const std::string path = "/api/v1/lake/queues/" + percent_encode_name(manifest["name"].text()) + "/latest";
+  const std::string wanted = latest_key_of(manifest["latest"]).value();
+  const auto present = present_latest_key(in, path);
+  if (!present) return present.error();
+  if (*present == wanted) return change;
+
+  const auto shown = [](const std::string& key) { return key.empty() ? "off" : key; };
+  if (!change->is_needed()) change->action = "update";
+  change->detail += fmt::format("{}latest: {}{}", change->detail.empty() ? "" : ", ",
+                                *present ? shown(**present) + " -> " : "", shown(wanted));
+
+  Request request{.method = wanted.empty() ? "DELETE" : "PUT", .path = path, .retry = Retry::idempotent};
+  if (!wanted.empty()) add_field(request.body, "key", wanted);
+  if (wanted == json_string("source"))
+    change->after_connectors = std::move(request);
+  else
+    change->requests.push_back(std::move(request));
+  return change;
+}
+
+// The route refuses the key until the source has first checked its table.
+Outcome send_once_source_runs(Invocation& in, const Request& request, bool may_be_starting) {
+  constexpr int kSourceWaitsMax = 60, kSourceWaitMs = 500;
+  for (int waits = 0;; ++waits) {
+    const auto response = in.send(request);
+    if (!response) return response.error();
+    if (response->ok()) return {};
+    if (response->status != 409 || !may_be_starting || waits == kSourceWaitsMax) return failure_of(*response);
+    if (!sleep_ms(kSourceWaitMs)) return Exit::interrupted;
+  }
 }
 
 Expected<std::int64_t> end_of_default_partition(Invocation& in, const std::string& queue) {
@@ -287,6 +360,8 @@ Outcome run_apply(Invocation& in) {
   if (!manifests) return manifests.error();
   Outcome outcome = Exit::nothing;
   std::vector<std::string> rows;
+  std::vector<std::pair<std::string, Request>> after_connectors;  // by queue
+  bool has_changed_connector = false;
   for (const std::string& json : *manifests) {
     const JsonView manifest(json);
     const std::string kind = manifest["kind"].text(), name = manifest["name"].text();
@@ -295,11 +370,20 @@ Outcome run_apply(Invocation& in) {
       outcome = {change.error().exit, fmt::format("{} {}: {}", kind, name, change.error().message)};
       break;
     }
-    if (!change->requests.empty()) outcome = Exit::ok;
+    if (change->is_needed()) outcome = Exit::ok;
+    if (change->after_connectors) after_connectors.emplace_back(name, *change->after_connectors);
+    has_changed_connector = has_changed_connector || (kind == "Connector" && change->is_needed());
     JsonObject row;
     row.text("kind", kind).text("name", name).text("action", change->action).text("detail", change->detail);
     rows.push_back(row.str());
   }
+
+  for (const auto& [queue, request] : after_connectors) {
+    if (!outcome.ok() || in.flag("dry-run")) break;
+    if (const Outcome sent = send_once_source_runs(in, request, has_changed_connector); !sent.ok())
+      outcome = {sent.exit, fmt::format("Queue {}: {}", queue, sent.message)};
+  }
+
   in.out().document(json_array(rows),
                     {"", {{"KIND", "kind"}, {"NAME", "name"}, {"ACTION", "action"}, {"DETAIL", "detail"}}});
   if (in.flag("dry-run") && outcome.ok()) in.out().note("Dry run: nothing was changed");
@@ -323,7 +407,10 @@ Command apply_command() {
       .details =
           "A Queue has name and options, with the names and units of the API; options that it "
           "omits keep their\n"
-          "values. A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
+          "values. Its field latest is the key of its table of latest rows (partition, key, source or a list "
+          "of JSON\n"
+          "pointers), or off.\n"
+          "A ConsumerGroup has name, queue, and from (beginning or now) or limits or both; one "
           "that exists is\n"
           "never moved, and creating one also creates the partition Default. A limit of null is "
           "inherited.\n"

@@ -5,6 +5,7 @@
 #include "cli/framework/json_view.h"
 #include "cli/framework/values.h"
 #include "cli/lake/commands.h"
+#include "cli/lake/latest.h"
 
 namespace queen::cli {
 namespace {
@@ -47,6 +48,7 @@ std::vector<Command> lake_maintenance_commands() {
   constexpr std::string_view kInBackground =
       "The broker does this in the background, and needs QUEEN_S3_MAINTENANCE=true.";
   return {
+      lake_latest_command(),
       {.name = "retention",
        .summary = "Set how long a queue's table keeps records",
        .options = {kQueueArgument,

@@ -17,6 +17,24 @@ View columns_view() {
   return {"columns", {{"NAME", "name"}, {"POINTER", "pointer"}, {"TYPE", "type"}, {"UNIT", "unit"}}};
 }
 
+// Prints the tables of latest rows below that of the queues.
+void print_latest_tables(Invocation& in, JsonView sink) {
+  std::vector<std::string> queues;
+  for (const JsonView queue : sink["queues"].elements())
+    if (!queue["latest"].is_null()) queues.emplace_back(queue.json());
+  if (queues.empty()) return;
+
+  in.out().line("");
+  in.out().document(json_array(queues), {"",
+                                         {{"LATEST", "name"},
+                                          {"PHASE", "latest.phase"},
+                                          {"HEALTHY", "latest.healthy"},
+                                          {"LAG", "latest.lagSeconds", Unit::seconds},
+                                          {"ROWS", "latest.rows"},
+                                          {"SIZE", "latest.bytes", Unit::bytes},
+                                          {"REASON", "latest.reason"}}});
+}
+
 Outcome show_sink(Invocation& in) {
   const auto body = fetch_json(in, {.path = "/api/v1/lake"});
   if (!body) return body.error();
@@ -40,6 +58,7 @@ Outcome show_sink(Invocation& in) {
                              {"LOST", "recordsLost"},
                              {"SKIPPED", "recordsSkipped"},
                              {"LAST-ERROR", "lastError.message"}}});
+  if (in.out().format() == Format::table) print_latest_tables(in, sink);
   const auto has_skipped = [](JsonView queue) { return queue["recordsSkipped"].integer() > 0; };
   if (in.out().format() == Format::table && std::ranges::any_of(sink["queues"].elements(), has_skipped))
     in.out().note(
@@ -313,63 +332,65 @@ Command alter_column_command() {
 }  // namespace
 
 std::vector<Command> lake_sink_commands() {
-  return {{.name = "status",
-           .summary = "Show the sink and its lag for each queue",
-           .examples = {"queenctl lake status"},
-           .run = show_sink,
-           .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
-          {.name = "windows",
-           .summary = "List a queue's committed windows, the newest first",
-           .options =
-               {kQueueArgument, Option{"-n,--limit", Type::integer, "The most rows", "?limit"}.within(1, 200),
-                Option{"--before", Type::integer, "Only windows with a lower number", "?before"}.within(1)},
-           .examples = {"queenctl lake windows orders -n 10"},
-           .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
-                         .view = {"windows",
-                                  {{"WINDOW", "k"},
-                                   {"START", "start"},
-                                   {"END", "end"},
-                                   {"RECORDS", "records"},
-                                   {"SIZE", "bytes", Unit::bytes},
-                                   {"OBJECTS", "objects"},
-                                   {"LOST", "lostRecords"}}}})},
-          {.name = "ack-loss",
-           .summary = "Acknowledge the records of a queue that never reached the lake",
-           .options = {kQueueArgument},
-           .examples = {"queenctl lake ack-loss orders"},
-           .run = calls({.method = "DELETE",
-                         .path = "/api/v1/lake/queues/{QUEUE}/loss",
-                         .retry = Retry::never,
-                         .view = {"",
-                                  {{"QUEUE", "queue"},
-                                   {"ACKNOWLEDGED", "recordsLost"},
-                                   {"SKIPPED", "recordsSkipped"},
-                                   {"UNKNOWN-LOSS", "lossUnknown"}}}}),
-           .details = "`lake status` and `doctor` report lost and skipped records until then. The "
-                      "manifests keep the lost ranges."},
-          {.name = "columns",
-           .summary = "List the typed columns of a queue's Parquet files",
-           .options = {kQueueArgument,
-                       {"--mode", Type::text,
-                        "First set whether new fields get columns: auto, manual or default"}},
-           .examples = {"queenctl lake columns orders", "queenctl lake columns orders --mode auto"},
-           .run = show_columns},
-          suggest_columns_command(),
-          add_column_command(),
-          alter_column_command(),
-          {.name = "drop-column",
-           .summary = "Remove a typed column",
-           .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
-           .examples = {"queenctl lake drop-column orders total"},
-           .run = edit_columns<drop_column>,
-           .details =
-               "Its values stay in the payloads. The field of an automatic column is ignored from then on."},
-          {.name = "restore-column",
-           .summary = "Give an ignored field an automatic column again",
-           .options = {kQueueArgument, {"POINTER", Type::text, "The field, as `lake columns` lists it"}},
-           .examples = {"queenctl lake restore-column orders /address/zip"},
-           .run = edit_columns<restore_column>,
-           .details = "The column returns with the next window that has the field."}};
+  return {
+      {.name = "status",
+       .summary = "Show the sink and its lag for each queue",
+       .examples = {"queenctl lake status"},
+       .run = show_sink,
+       .details = "The status is 2 if the sink is not healthy, and 4 if there is none."},
+      {.name = "windows",
+       .summary = "List a queue's committed windows, the newest first",
+       .options = {kQueueArgument,
+                   Option{"-n,--limit", Type::integer, "The most rows", "?limit"}.within(1, 200),
+                   Option{"--before", Type::integer, "Only windows with a lower number", "?before"}.within(
+                       1)},
+       .examples = {"queenctl lake windows orders -n 10"},
+       .run = calls({.path = "/api/v1/lake/queues/{QUEUE}/windows",
+                     .view = {"windows",
+                              {{"WINDOW", "k"},
+                               {"START", "start"},
+                               {"END", "end"},
+                               {"RECORDS", "records"},
+                               {"SIZE", "bytes", Unit::bytes},
+                               {"OBJECTS", "objects"},
+                               {"LOST", "lostRecords"}}}})},
+      {.name = "ack-loss",
+       .summary = "Acknowledge the records of a queue that never reached the lake",
+       .options = {kQueueArgument},
+       .examples = {"queenctl lake ack-loss orders"},
+       .run = calls({.method = "DELETE",
+                     .path = "/api/v1/lake/queues/{QUEUE}/loss",
+                     .retry = Retry::never,
+                     .view = {"",
+                              {{"QUEUE", "queue"},
+                               {"ACKNOWLEDGED", "recordsLost"},
+                               {"SKIPPED", "recordsSkipped"},
+                               {"UNKNOWN-LOSS", "lossUnknown"}}}}),
+       .details = "`lake status` and `doctor` report lost and skipped records until then. The "
+                  "manifests keep the lost ranges. A latest table that lacks messages is published again."},
+      {.name = "columns",
+       .summary = "List the typed columns of a queue's Parquet files",
+       .options = {kQueueArgument,
+                   {"--mode", Type::text,
+                    "First set whether new fields get columns: auto, manual or default"}},
+       .examples = {"queenctl lake columns orders", "queenctl lake columns orders --mode auto"},
+       .run = show_columns},
+      suggest_columns_command(),
+      add_column_command(),
+      alter_column_command(),
+      {.name = "drop-column",
+       .summary = "Remove a typed column",
+       .options = {kQueueArgument, {"NAME", Type::text, "The column"}},
+       .examples = {"queenctl lake drop-column orders total"},
+       .run = edit_columns<drop_column>,
+       .details =
+           "Its values stay in the payloads. The field of an automatic column is ignored from then on."},
+      {.name = "restore-column",
+       .summary = "Give an ignored field an automatic column again",
+       .options = {kQueueArgument, {"POINTER", Type::text, "The field, as `lake columns` lists it"}},
+       .examples = {"queenctl lake restore-column orders /address/zip"},
+       .run = edit_columns<restore_column>,
+       .details = "The column returns with the next window that has the field."}};
 }
 
 }  // namespace queen::cli
