@@ -67,11 +67,16 @@ LatestReport current_report(const Request& request, const Lake& lake, const Late
     report.healthy = false;
     return changed_to(LatestPhase::refused, refusal->error);
   }
-  if (reported && reported->phase != LatestPhase::current) return report;
+
+  // The owner commits the first snapshot a moment before it reports that.
+  const bool is_published = rows.pointer && !rows.pointer->table.empty();
+  if (is_published && report.healthy && report.phase == LatestPhase::building)
+    report = changed_to(LatestPhase::current, "");
+  if (reported && report.phase != LatestPhase::current) return report;
 
   if (!lake.pointer(rows.queue).value_or(std::nullopt))
     return changed_to(LatestPhase::building, "the lake has no message of the queue yet");
-  if (!rows.pointer || rows.pointer->table.empty()) return changed_to(LatestPhase::building, kBeingBuilt);
+  if (!is_published) return changed_to(LatestPhase::building, kBeingBuilt);
   if (rows.pointer->definition.requested_at < rows.request_or_default().requested_at)
     return changed_to(LatestPhase::waiting, kBeingBuilt);
   if (!find_in_log(request, rows.queue).exists)

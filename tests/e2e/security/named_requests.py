@@ -169,6 +169,8 @@ class NamedRequests(Schemas):
                 for form in forms
                 for more in ({}, {"partition": Name("partition")})
             ]
+        if operation["operationId"] == "setLakeLatest":  # this key names no stored data
+            bodies = [{"body": {"key": "partition"}}]
         return [{"parameters": one, **body} for one in parameters for body in bodies or [{}]]
 
     def forms(self, schema: dict, field: str = "", switches: bool = False) -> list:

@@ -29,8 +29,11 @@ ON_QUEUES, ON_KEYS = ["produce", "consume", "read", "manage"], ["read", "write"]
 CLUSTER_WIDE = NODE_WIDE + "|/api/v1/access/(rules.*|check)"
 # These are patterns of places: the id of an operation, then the path of a name in its request.
 # These fail without grants too: the schema allows more than the route, a table outlives its queue, and
-# only a key can mint. The grants of connectors are tested in tests/e2e/postgres/test_routes.py.
-INVALID = r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|mintClientToken|.*Connector\b"
+# only a key can mint. The grants of connectors are tested in tests/e2e/postgres/test_routes.py. No queue has
+# a latest table during the reads; tests/e2e/sink/test_latest_routes.py has their grants.
+INVALID = (
+    r"icebergReject|transaction.*getPrefix|checkOwnAccess|dropLakeTable|getLakeLatest|mintClientToken|.*Connector\b"
+)
 # A foreign name here is ignored, or fails only its own item.
 TOLERATED = r"putLakeColumns.body|claimStreamsPartitions.body.partition_ids|icebergReportMetrics"
 # A tenant has one set of query names, so a refusal tells that the name is taken (docs/reference/access.md).
@@ -40,7 +43,7 @@ IN_BACKGROUND = r"startRedrive|erasePartition"
 # These neither show nor change any of the data that a party has here.
 REACH_NOTHING = (
     r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|"
-    r"acknowledge|compact|decode|repair)Lake|.*Connector$"
+    r"acknowledge|compact|decode|repair)Lake|getLakeLatest|.*Connector$"
 )
 # decodeLakeTable needs a sink with a schema registry. No message has a schema, so nothing connects to it.
 REGISTRY_URL = "http://127.0.0.1:1"
@@ -261,6 +264,7 @@ class Party:
                 for row in self.admin.ok(path)["queues"]
                 if names["queue"] in (row.get("name"), row.get("queue"))
             ]
+        found["latest"] = json.loads(call(f"lake/queues/{names['queue']}/latest").text).get("key")
         found["erasure"] = json.loads(call(f"{self.partition}/erasure").text).get("erasedBefore")
         found["groups"] = {
             row["name"]: row["subscriptionTimestamp"]

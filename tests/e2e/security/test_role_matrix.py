@@ -20,7 +20,10 @@ LEVELS = [
     ),
     ("admin", r"DELETE /api/v1/(consumer-groups/.*|resources/queues/.*|dlq|ephemeral/queue/.*|lake/.*)"),
     ("admin", r"POST .*/erasure"),
-    ("admin", r"(POST|PUT|DELETE) /api/v1/lake/queues/x/(compact|decode|repair|continue|give-up|retention|table)"),
+    (
+        "admin",
+        r"(POST|PUT|DELETE) /api/v1/lake/queues/x/(compact|decode|repair|continue|give-up|latest|retention|table)",
+    ),
     ("admin", r"(POST|PUT|DELETE) /api/v1/connectors/.*"),
     ("read-only", r"GET /api/v1/connectors.*"),
     ("read-only", r"(GET|HEAD) /(status|metrics/prometheus|openapi.json)|\w+ /api/v1/access/self"),

@@ -288,6 +288,7 @@ def bodies(ids: dict[str, str]) -> dict[str, object]:
         "/ephemeral/configure": {"queue": "q", "options": {"maxLength": 5}},
         "/ephemeral/reset": {"queue": "q"},
         "/lake/queues/{queue}/columns": {"columns": []},
+        "/lake/queues/{queue}/latest": {"key": "partition"},
         "/lake/queues/{queue}/retention": {"retentionSeconds": 1},
         "/iceberg/v1/{path}": {},
         "/iceberg/v1/namespaces/{namespace}/tables/{table}/metrics": {},
