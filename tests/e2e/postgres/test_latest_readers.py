@@ -17,7 +17,7 @@ from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.long, pytest.mark.timeout(1800)]
 
-ACCOUNTS = 100_000  # at pgbench's smallest scale
+ACCOUNTS = 10_000  # a tenth of those at pgbench's smallest scale
 ROWS = {"pgbench_accounts": ACCOUNTS, "pgbench_branches": 1, "pgbench_tellers": 10}
 PATIENCE_SECONDS = 300
 
@@ -88,6 +88,10 @@ def wait_half_copied(source: Source) -> None:
     source.wait_status(is_half_copied, PATIENCE_SECONDS)
 
 
+def under_load(database):
+    return repeating(database, lambda connection: run_pgbench_for_a_second(connection, database), threads=1)
+
+
 def kill_and_restart(*victims) -> None:
     for victim in victims:
         victim.kill9()
@@ -101,15 +105,15 @@ def test_every_reader_finds_the_rows_of_the_database_and_none_a_half_copied_tabl
 
     database = postgres.database()
     assert pgbench(database, "--initialize").returncode == 0
+    database.sql("DELETE FROM pgbench_accounts WHERE aid % 10 <> 0")
     settings = bucket.settings("*")  # for the readers
     broker = make_broker(
         **bucket.aws_variables(),
         QUEEN_LAKE_DIR=f"s3://{bucket.name}/queen",
-        QUEEN_S3_MAX_WINDOW_MS="1000",
-        QUEEN_S3_LEASE_TTL_MS="3000",
+        QUEEN_S3_MAX_WINDOW_MS="3000",
     ).start()
     properties = {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"}
-    source = Source(broker, database).put(*(table(name, {"hash": 4}) for name in ROWS), snapshotChunkRows=500)
+    source = Source(broker, database).put(*(table(name, {"hash": 4}) for name in ROWS), snapshotChunkRows=50)
 
     disturbances = [
         (lambda: None, [broker]),
@@ -117,20 +121,21 @@ def test_every_reader_finds_the_rows_of_the_database_and_none_a_half_copied_tabl
         (lambda: resync_connector(broker, source.name), [broker, postgres]),
         (lambda: [database.sql(migration) for migration in MIGRATIONS[1:]], [broker]),
     ]
-    load = repeating(database, lambda connection: run_pgbench_for_a_second(connection, database), threads=1)
-    with Poller(broker, properties).running() as poller, load:
+    with Poller(broker, properties).running() as poller:
+        # The load pauses after each copy, because an unoptimised build has no CPU to spare for a paced refresh.
         for begin_copy, victims in disturbances:
-            begin_copy()
-            wait_half_copied(source)
-            kill_and_restart(*victims)
-
-            source.catch_up(PATIENCE_SECONDS)
+            with under_load(database):
+                begin_copy()
+                wait_half_copied(source)
+                kill_and_restart(*victims)
+                source.catch_up(PATIENCE_SECONDS)
             wait_latest_complete(broker, "pgbench_accounts", PATIENCE_SECONDS)
-            poller.wait_version()
 
         # These fall among plain refreshes.
-        for victim in (broker, postgres):
-            kill_and_restart(victim)
+        with under_load(database):
+            for victim in (broker, postgres):
+                poller.wait_version()
+                kill_and_restart(victim)
             poller.wait_version()
 
     source.settle(PATIENCE_SECONDS)

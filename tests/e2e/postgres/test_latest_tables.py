@@ -48,7 +48,7 @@ def test_a_value_that_fits_no_column_is_null_and_still_tells_keys_apart(lake, so
             ('-infinity', 2, 1.5, '-Infinity', NULL, '{1,NULL}'),
             ('2031-04-05', 3, NULL, 0.1, '{"a": 1}', '{}')""")
     columns = "day::text, n, price, ratio::text, doc, tags, list_sort(_misfits)"
-    high = (None, 1, None, "nan", "null", None, ["/day", "/price", "/tags/*"])
+    high = (None, 1, None, "nan", "null", [None, None], ["/day", "/price", "/tags/*"])
     low = (None, 2, Decimal("1.50"), "-inf", None, [1, None], ["/day"])
     plain = ("2031-04-05", 3, None, "0.1", '{"a": 1}', [], None)
 
@@ -155,6 +155,7 @@ def test_each_kind_of_migration_is_followed_alone(lake, source, database):
         "ALTER TABLE t RENAME a TO swap; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME swap TO b",
         "ALTER TABLE t DROP a; ALTER TABLE t ADD a int",
         "ALTER TABLE t ALTER price TYPE numeric(14,4) USING price / 8",
+        "ALTER TABLE t ALTER b TYPE numeric USING id + 0.25",
         "TRUNCATE t",
         "INSERT INTO t (id) VALUES (1)",
     ):
@@ -170,7 +171,7 @@ def test_each_kind_of_migration_is_followed_alone(lake, source, database):
         ("id", "INTEGER"),
         ("price", "DECIMAL(14,4)"),
         ("amount", "DECIMAL(23,3)"),
-        ("b", "VARCHAR"),
+        ("b", "DECIMAL(3,2)"),
         ("later", "INTEGER"),
         ("a", "INTEGER"),
     ]

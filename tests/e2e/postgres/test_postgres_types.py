@@ -280,11 +280,11 @@ def test_the_latest_table_has_every_type_as_the_events_do(make_broker, work, dat
 
     *columns, (last, _) = lake.latest_types()
     assert last == "_misfits"
-    assert [type_ for _, type_ in columns] == list(lake.types().values())
+    assert columns == [(name, type_) for name, type_ in lake.types().items() if not name.endswith("__text")]
 
     # The history table has NULL for the document `null`, and names the column in `jsonNull`.
     copied = f"SELECT after.* FROM lake.queen.events WHERE after.id < {ROWS}"
-    events = lake.query(f"SELECT COLUMNS(*)::text FROM ({copied}) ORDER BY id")
+    events = lake.query(f"SELECT COLUMNS(lambda name: NOT suffix(name, '__text'))::text FROM ({copied}) ORDER BY id")
     rows = lake.query("SELECT COLUMNS(* EXCLUDE _misfits)::text FROM lake.latest.events ORDER BY id")
     differences = {
         name: (in_event, in_row)
