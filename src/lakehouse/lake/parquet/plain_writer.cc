@@ -26,7 +26,7 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
 
   parquet::WriterProperties::Builder builder;
   builder.memory_pool(arrow::system_memory_pool())
-      ->created_by("queen")
+      ->created_by("queen-plain version 1")  // Spark ignores the bounds of strings without a version
       ->version(parquet::ParquetVersion::PARQUET_2_6)
       ->data_page_version(parquet::ParquetDataPageVersion::V1)
       ->compression(plain.codec == Codec::zstd ? parquet::Compression::ZSTD : parquet::Compression::SNAPPY)
