@@ -62,6 +62,7 @@ if(BUILD_TESTING)
     tests/omitted_keys_test.cc
     tests/open_decimals_test.cc
     tests/parquet_writer_test.cc
+    tests/plain_file_test.cc
     tests/record_reader_test.cc
     tests/row_group_test.cc
     tests/schema_misfits_test.cc
