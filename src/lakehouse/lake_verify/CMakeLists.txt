@@ -12,5 +12,6 @@ target_link_libraries(queen_lake_verify PUBLIC queen_lake_reader queen_latest_fo
 
 if(BUILD_TESTING)
   queen_add_unit_tests(lake_verify
+    tests/latest_comparison_test.cc
     tests/verify_test.cc)
 endif()

@@ -228,13 +228,21 @@ Status LatestObjects::find_committed_state(LatestRoot& root, const latest::Point
                                     : pointer.table.ends_with("/" + root.state->metadata.back());
   if (!has_its_metadata || pointer.through != published.through || pointer.rows != published.rows())
     add_fault(pointer.state, "the broker's pointer does not match this state");
+  return check_hint(root.hinted, pointer);
+}
 
-  // A commit is marked only once its hint has been written.
-  if (root.hinted.empty() && !pointer.table.empty() && pointer.last_mark().stamp == pointer.stamp) {
-    const auto hinted = read_hint();
-    if (!hinted) return hinted.error();
-    if (hinted->empty() && faults_.empty()) add_fault(kLatestHintName, "not found in the bucket");
+// The hint may be behind. A commit is marked only once its hint has been written.
+Status LatestObjects::check_hint(const std::string& hinted, const latest::Pointer& pointer) {
+  if (pointer.table.empty() || (!hinted.empty() && pointer.table.ends_with("/" + hinted))) return {};
+  if (!hinted.empty()) {
+    const auto metadata = read(hinted, iceberg::kFileBytesMax);
+    return metadata ? Status() : metadata.error();
   }
+  if (pointer.last_mark().stamp != pointer.stamp) return {};
+
+  const auto hint = bucket_.get(key_of(kLatestHintName), kLatestPointerBytesMax);
+  if (!hint && hint.error().code != Errc::corrupt) return hint.error();
+  if (hint && !*hint) add_fault(kLatestHintName, "not found in the bucket");
   return {};
 }
 

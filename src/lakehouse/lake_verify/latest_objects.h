@@ -54,6 +54,7 @@ class LatestObjects {
   Result<std::string> read_hint();
   Result<std::optional<latest::Pointer>> read_pointer();
   Status find_committed_state(LatestRoot& root, const latest::Pointer& pointer);
+  Status check_hint(const std::string& hinted, const latest::Pointer& pointer);
   Status find_hinted_state(LatestRoot& root);
 
   LakeBucket& bucket_;

@@ -112,6 +112,18 @@ def test_each_object_that_is_missing_or_altered_is_found(lake):
 
 
 @pytest.mark.full
+def test_with_the_broker_a_hint_that_readers_cannot_follow_is_found(make_broker, bucket):
+    table = start_latest(make_broker, bucket)
+    table.push({"id": 1})
+    table.turn_on("partition")
+    table.wait_complete()
+
+    hint = bucket.path / FOLDER / "metadata/version-hint.text"
+    hint.write_text(f"0000000001-{'0' * 32}.gz")
+    assert latest_findings(table.verify("--url", table.broker.url(""))) == [("latestObject", "not found in the bucket")]
+
+
+@pytest.mark.full
 def test_a_state_that_differs_from_its_files_is_found(lake):
     def found_after(change) -> set[str]:
         state = json.loads(original)
