@@ -71,6 +71,9 @@ bool Keeper::may_have_table() const {
   const sink::BrokerCalls& calls = context_.sink.calls;
   if ((table_ && table_->pointer) || calls.applied_row(pointer_key(context_.sink.unit.sink, context_.queue)))
     return true;
+
+  // A restore may have undone the rows of a table whose objects are left.
+  if (!table_ && history_.pointer.continued_k != 0) return true;
   return calls.applied_row(request_key(context_.queue)) || !calls.checked_tables(context_.queue).empty();
 }
 
@@ -260,11 +263,16 @@ Task<Outcome<void>> Keeper::sweep_due_mark() {
   // A mark whose state is lost cannot be used, and the next one stands for it.
   Workspace work = workspace();
   const Mark mark = *std::prev(waiting);
-  const Outcome<void> swept = co_await sweep(work, mark);
-  if (!swept && (!swept.error().damaged || mark.stamp == pointer.stamp)) co_return swept;
+  const Outcome<std::uint64_t> newest_stamp = co_await sweep(work, mark);
+  if (!newest_stamp && (!newest_stamp.error().damaged || mark.stamp == pointer.stamp))
+    co_return std::unexpected(newest_stamp.error());
 
   pointer.marks.erase(pointer.marks.begin(), waiting);
-  if (swept) pointer.swept = mark;
+  if (newest_stamp) pointer.swept = mark;
+
+  // Objects that are newer than the last commit were never committed, or a restore has undone that. No commit
+  // may follow, so the next mark must cover them.
+  if (newest_stamp && *newest_stamp <= work.stamp) pointer.stamp = std::max(pointer.stamp, *newest_stamp);
   if (pointer.is_off() && pointer.is_swept()) co_return co_await forget_table();
   co_return co_await write_pointer(std::move(pointer));
 }
@@ -333,13 +341,18 @@ Task<Outcome<void>> Keeper::replace_state(std::optional<State> state) {
   co_return co_await commit(*std::move(next));
 }
 
-// The pointer and its copy exist before any row is uploaded, so that an erasure always finds those.
+// The pointer exists before any object does, and its copy before any row, so that sweeps and erasures always
+// find those.
 Task<Outcome<void>> Keeper::begin_table(const Situation& situation, const Plan& plan,
                                         std::uint64_t erased_index) {
   Random& random = job_.sink.random;
-  if (!table_->pointer)
-    table_->pointer = {
-        .queue = job_.queue, .erased_index = erased_index, .swept = {.erased_index = erased_index}};
+  if (!table_->pointer) {
+    Pointer off{.queue = job_.queue,
+                .stamp = static_cast<std::uint64_t>(history_.now),
+                .erased_index = erased_index,
+                .swept = {.erased_index = erased_index}};
+    if (const auto written = co_await write_pointer(std::move(off)); !written) co_return written;
+  }
 
   Pointer& pointer = *table_->pointer;
   pointer.uuid = make_uuid_v7(job_.sink.executor.clock().wall_us(), random).str();
@@ -370,13 +383,15 @@ Task<Outcome<void>> Keeper::refresh(const Situation& situation, const Plan& plan
   co_return co_await commit(*std::move(next));
 }
 
+Allowance Keeper::allowance() const {
+  return {.bytes_for_any_table = job_.sink.node.replaced_bytes_allowed,
+          .volume_bytes = job_.sink.store.store().volume_bytes(),
+          .unswept_by_other_tables = job_.sink.unswept_latest_bytes - counted_unswept_bytes_,
+          .grace_us = sink::delete_grace_us(job_.sink.node)};
+}
+
 std::int64_t Keeper::interval_us() const {
-  if (!table_->is_on()) return 0;
-  return refresh_interval_us(
-      *table_->pointer, {.bytes_for_any_table = job_.sink.node.replaced_bytes_allowed,
-                         .volume_bytes = job_.sink.store.store().volume_bytes(),
-                         .unswept_by_other_tables = job_.sink.unswept_latest_bytes - counted_unswept_bytes_,
-                         .grace_us = sink::delete_grace_us(job_.sink.node)});
+  return table_->is_on() ? refresh_interval_us(*table_->pointer, allowance()) : 0;
 }
 
 // Commits.
@@ -451,7 +466,7 @@ void Keeper::show_status(std::optional<sink::LatestStatus> status) {
 void Keeper::show_progress() {
   const std::optional<Pointer>& pointer = table_->pointer;
   context_.latest.table = pointer ? pointer->table : "";
-  count_unswept(pointer ? pointer->unswept_bytes() : 0);
+  count_unswept(pointer ? charged_bytes(*pointer, allowance()) : 0);
   if (!pointer) return;
 
   // Maintenance reports the end of an erasure.

@@ -80,7 +80,10 @@ class Planner {
                         .pointers = in_.request->pointers,
                         .requested_at = in_.request->requested_at,
                         .from = in_.policy.drop_before};
-    plan_.to = in_.history.complete_through;
+
+    // The history table may be complete further, but only for this log. A broker that is restored from
+    // another can add messages from the end of the last window on.
+    plan_.to = history_.t_end;
     plan_.publishes = true;
     return true;
   }
@@ -163,9 +166,7 @@ class Planner {
     plan_.from = plan_.needs_history_from = plan_.definition.from;
     const auto lacking = why_history_lacks(plan_.definition);
     const bool is_requested = key() != KeyKind::source;
-    if (lacking)
-      plan_.gap = {.noticed_at = is_requested ? plan_.definition.requested_at : in_.history.now,
-                   .reason = *lacking};
+    if (lacking) plan_.gap = gap_in_history(*lacking);
     if (!has_same_definition()) return true;
 
     const bool may_revive_rows = in_.has_erasures && (key() == KeyKind::key || key() == KeyKind::pointers);
@@ -177,12 +178,22 @@ class Planner {
                               is_requested ? "run `queenctl lake latest --rebuild`" : "resync the table"));
   }
 
+  // Who asks for a table of messages takes the history as it is, however many refreshes it takes to read
+  // that.
+  Gap gap_in_history(std::string reason) const {
+    const Version* published = continues() ? table_.state->published() : nullptr;
+    const bool is_being_built = published == nullptr || published->definition != plan_.definition;
+    const bool is_accepted = is_being_built && key() != KeyKind::source;
+    return {.noticed_at = is_accepted ? plan_.definition.requested_at : in_.history.now,
+            .reason = std::move(reason)};
+  }
+
   std::optional<Gap> gap_since_last_refresh() const {
-    if (history_.expired_before > plan_.from)
-      return Gap{.noticed_at = in_.history.now, .reason = "they have expired from the history table"};
     if (in_.policy.repair_at != table_.pointer->repair_at && history_.t_end > plan_.from)
       return Gap{.noticed_at = in_.history.now,
                  .reason = "a repair may have removed them from the history table"};
+    if (history_.expired_before > plan_.from)
+      return gap_in_history("they have expired from the history table");
     return std::nullopt;
   }
 
@@ -198,6 +209,11 @@ class Planner {
     if (continues() && working()->gap) gaps.push_back(*working()->gap);
     if (is_source && plan_.source->differs_at > plan_.definition.from)
       gaps.push_back({.noticed_at = plan_.source->differs_at, .reason = "rows have changed without events"});
+
+    // A restored source sends older versions of rows again, and does not know what else the lake has had.
+    if (is_source && !history_.abandoned.empty() && history_.abandoned.back().to > plan_.definition.from)
+      gaps.push_back({.noticed_at = history_.abandoned.back().to,
+                      .reason = "the source was restored from a backup that is older than the lake"});
 
     // An acknowledgment from before the table began was not about it.
     const std::int64_t began_at = table_.is_on() ? table_.pointer->began_at : in_.history.now;
@@ -235,7 +251,8 @@ class Planner {
     if (!is_current || (plan_.publishes && !table_.state->is_published)) {
       plan_.action = Plan::Action::refresh;
     } else if (plan_.publishes) {
-      plan_.status->complete_through = plan_.to;
+      plan_.status->complete_through =
+          plan_.source ? plan_.to : std::max(plan_.to, in_.history.complete_through);
     }
   }
 
@@ -245,6 +262,15 @@ class Planner {
   Plan plan_;
 };
 
+std::uint64_t allowed_bytes(const Pointer& pointer, const Allowance& allowance) {
+  const std::uint64_t allowed = std::max(allowance.bytes_for_any_table, 4 * pointer.stored_bytes);
+  if (!allowance.volume_bytes) return allowed;
+
+  // A table takes half of what the others leave, so a small one always finds room beside large ones.
+  const std::uint64_t shared = *allowance.volume_bytes / 10;
+  return std::min(allowed, (shared - std::min(shared, allowance.unswept_by_other_tables)) / 2);
+}
+
 }  // namespace
 
 Plan plan_for(const Situation& situation, const Table& table) {
@@ -253,13 +279,16 @@ Plan plan_for(const Situation& situation, const Table& table) {
   return Planner(situation, table).run();
 }
 
+// The one refresh in each grace period that is always allowed may exceed the allowance, and the files of two
+// can wait together. If that excess counted, one large table would leave the others no room.
+std::uint64_t charged_bytes(const Pointer& pointer, const Allowance& allowance) {
+  const std::uint64_t allowed = allowed_bytes(pointer, allowance);
+  const bool is_too_large = 2 * pointer.stored_bytes >= allowed;
+  return is_too_large ? std::min(pointer.unswept_bytes(), allowed) : pointer.unswept_bytes();
+}
+
 std::int64_t refresh_interval_us(const Pointer& pointer, const Allowance& allowance) {
-  std::uint64_t allowed = std::max(allowance.bytes_for_any_table, 4 * pointer.stored_bytes);
-  if (allowance.volume_bytes) {
-    // A table takes half of what the others leave, so a small one always finds room beside large ones.
-    const std::uint64_t shared = *allowance.volume_bytes / 10;
-    allowed = std::min(allowed, (shared - std::min(shared, allowance.unswept_by_other_tables)) / 2);
-  }
+  const std::uint64_t allowed = allowed_bytes(pointer, allowance);
 
   // A refresh may replace every file.
   if (pointer.unswept_bytes() + pointer.stored_bytes >= allowed) return allowance.grace_us;

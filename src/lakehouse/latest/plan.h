@@ -50,6 +50,8 @@ struct Allowance {
   std::uint64_t unswept_by_other_tables = 0;
   std::int64_t grace_us = 0;
 };
+// Returns how many of the table's replaced bytes count against the allowance of other tables.
+std::uint64_t charged_bytes(const Pointer& pointer, const Allowance& allowance);
 // Returns how long after the last refresh the next one may begin, in µs.
 std::int64_t refresh_interval_us(const Pointer& pointer, const Allowance& allowance);
 

@@ -7,17 +7,26 @@ namespace queen::latest {
 namespace {
 
 // A new version keeps the columns of a source's table, so that its decimals do not lose digits at each
-// repair.
+// repair. A column that is an open decimal now, and had another type, is sized from the copy alone.
 Version first_version(const Plan& plan, const Version& former) {
   Version version{.definition = plan.definition, .through = plan.from};
-  if (plan.source && former.shape && former.shape->kind == RowKind::source) version.shape = former.shape;
+  if (!plan.source || !former.shape || former.shape->kind != RowKind::source) return version;
+
+  version.shape = former.shape;
+  std::erase_if(version.shape->columns, [&plan](const SourceColumn& column) {
+    const auto now = std::ranges::find(plan.source->columns, column.name, &machine::CheckedColumn::name);
+    return now != plan.source->columns.end() && now->type == "decimal" &&
+           (!column.type.starts_with("decimal") || column.is_array != now->is_array);
+  });
   return version;
 }
 
 Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backlog& backlog,
                                   const ShapeOrigin& origin, const OpenErasures& erasures, int new_shape,
                                   std::int64_t now) {
-  ShapeFinder shapes(version.definition, origin, version.shape);
+  // Tombstones do not show whether a queue has Debezium's events, so that is open until there is a row.
+  const bool is_undecided = version.files.empty() && version.shape && version.shape->kind == RowKind::message;
+  ShapeFinder shapes(version.definition, origin, is_undecided ? std::nullopt : version.shape);
   ChangeReader reader(version.definition, shapes.kind());
   SortedChanges changes(work);
   Outcome<void> done = co_await changes.collect(backlog, erasures, reader, shapes);
@@ -69,7 +78,7 @@ Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, c
   // The plan knows neither where the backlog ends nor the gaps that have shown in it.
   const bool has_new_gap = version.gap && version.gap->noticed_at > known_gap_at;
   const bool publishes = plan.publishes && backlog->to == plan.to && !has_new_gap;
-  if (plan.gap && !has_new_gap) version.gap = *plan.gap;
+  if (plan.gap && !has_new_gap && plan.gap->noticed_at >= known_gap_at) version.gap = *plan.gap;
   version.through = backlog->to;
   version.shape_basis = basis_of(origin);
 

@@ -1,5 +1,6 @@
 #include "latest/sweep.h"
 
+#include <algorithm>
 #include <deque>
 #include <set>
 
@@ -38,7 +39,7 @@ Task<Outcome<State>> download_state(Workspace& work, std::string name) {
   co_return *std::move(state);
 }
 
-Task<Outcome<void>> sweep(Workspace& work, const Mark& mark) {
+Task<Outcome<std::uint64_t>> sweep(Workspace& work, const Mark& mark) {
   std::set<std::string> kept;
   if (!mark.state.empty()) {
     const Outcome<State> state = co_await download_state(work, mark.state);
@@ -49,11 +50,16 @@ Task<Outcome<void>> sweep(Workspace& work, const Mark& mark) {
 
   const std::string folder = work.key_of("");
   Outcome<void> result;
+  std::uint64_t newest_stamp = 0;
   const sink::KeysVisitor visit = [&](const std::vector<std::string>& keys, std::string&) -> Task<bool> {
     std::deque<std::string> garbage;
     for (const std::string& key : keys) {
       const std::string name = key.starts_with(folder) ? key.substr(folder.size()) : "";
-      if (stamp_of(name).value_or(UINT64_MAX) <= mark.stamp && !kept.contains(name)) garbage.push_back(key);
+      const std::optional<std::uint64_t> stamp = stamp_of(name);
+      if (!stamp) continue;
+
+      newest_stamp = std::max(newest_stamp, *stamp);
+      if (*stamp <= mark.stamp && !kept.contains(name)) garbage.push_back(key);
     }
 
     TaskGroup workers(work.context.sink.executor);
@@ -67,7 +73,8 @@ Task<Outcome<void>> sweep(Workspace& work, const Mark& mark) {
   if (!listed) co_return stopped_by(std::move(listed.error()));
   if (*listed != sink::Listed::done)
     co_return stopped_by(sink::cannot_read(folder, "the bucket cannot be listed, so nothing is deleted"));
-  co_return result;
+  if (!result) co_return std::unexpected(std::move(result.error()));
+  co_return newest_stamp;
 }
 
 }  // namespace queen::latest

@@ -15,7 +15,8 @@
 
 namespace queen::latest {
 
-Task<Outcome<void>> sweep(Workspace& work, const Mark& mark);
+// Returns the highest stamp among the objects that it has seen, or 0.
+Task<Outcome<std::uint64_t>> sweep(Workspace& work, const Mark& mark);
 
 Task<Outcome<State>> download_state(Workspace& work, std::string name);
 
