@@ -250,6 +250,10 @@ LatestChecker::Candidate LatestChecker::weigh(const std::string& queue, const Ta
   message.is_certain = message.content->fate == mirrored;
   if (message.content->fate != lost || table.history_k != now.pointer.k) return message;
 
+  // A restored node continues with the snapshot of another, which may never have had the message.
+  if (table.pointer->refreshed_at < began_us_ || (model_.is_restored() && !table.state->is_published))
+    return message;
+
   count(MixedEvent::latest_over_accepted_gap);
   if (std::max(past.requested_us, past.acknowledged_us) <= ts_us)
     harness_.trace.violate("no latest table is published over a gap that nobody has accepted", "{} is lost",

@@ -68,6 +68,7 @@ class LatestChecker {
   MixedModel& model_;
   const std::string bucket_;
   const std::int64_t grace_us_;
+  const std::int64_t began_us_ = model_.is_restored() ? kEpochUs + harness_.scheduler.now_us() : 0;
   std::map<std::string, Table> tables_;  // by queue
 };
 

@@ -263,6 +263,7 @@ class MixedRun {
       for (std::string repair; !(repair = auditor_.pending_repair(queue)).empty();)
         co_await wait_for("maintenance repairs the columns", repair);
     }
+    if (stage_.plan.has(Theme::latest)) co_await await_latest_tables();
     for (std::string status; !(status = status_of_sick_sink()).empty();)
       co_await wait_for("what has recovered reports itself healthy", status);
   }
@@ -296,7 +297,6 @@ class MixedRun {
 
     co_await push_again();
     co_await await_background_work();
-    if (stage_.plan.has(Theme::latest)) co_await await_latest_tables();
     co_await await_honest_status();
   }
 

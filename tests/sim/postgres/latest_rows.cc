@@ -71,8 +71,7 @@ bool LatestRows::has_had(const Wal& wal, const Copy& rows) const {
     if (table.rows.size() != rows.size()) return false;
 
     // A large value that the source fills in is read from the table, which may be ahead of the stream.
-    const std::string ignored =
-        plan_.source.fill_unchanged ? table.attributes->at(kDocument).column.name : "";
+    const std::string& ignored = table.attributes->at(kDocument).column.name;
     return without_column(copy_of(table), ignored) == without_column(rows, ignored);
   };
 
