@@ -107,7 +107,12 @@ std::vector<SourceColumn> ShapeFinder::source_columns(int& last_field_id) const 
   std::vector<SourceColumn> columns = next_.columns;
   for (std::size_t i = 0; i < columns.size(); ++i) {
     SourceColumn& column = columns[i];
-    column.type = lake::type_name(column.is_array ? sized.fields[i].fields.front() : sized.fields[i]);
+
+    // An open decimal whose values made it text stays so, because the older rows still have them.
+    const auto named = std::ranges::find(before, column.name, &SourceColumn::name);
+    const bool stays_text = column.type == "decimal" && named != before.end() && named->type == "string";
+    const Column& leaf = column.is_array ? sized.fields[i].fields.front() : sized.fields[i];
+    column.type = stays_text ? named->type : lake::type_name(leaf);
 
     const auto same = std::ranges::find_if(before, [&](const machine::CheckedColumn& old) {
       return old == static_cast<const machine::CheckedColumn&>(column);
