@@ -283,12 +283,12 @@ def test_the_latest_table_has_every_type_as_the_events_do(make_broker, work, dat
     assert columns == [(name, type_) for name, type_ in lake.types().items() if not name.endswith("__text")]
 
     # The history table has NULL for the document `null`, and names the column in `jsonNull`.
-    copied = f"SELECT after.* FROM lake.queen.events WHERE after.id < {ROWS}"
+    copied = "SELECT after.* FROM lake.queen.events WHERE op = 'r'"
     events = lake.query(f"SELECT COLUMNS(lambda name: NOT suffix(name, '__text'))::text FROM ({copied}) ORDER BY id")
     rows = lake.query("SELECT COLUMNS(* EXCLUDE _misfits)::text FROM lake.latest.events ORDER BY id")
     differences = {
         name: (in_event, in_row)
-        for event, row in zip(events, rows, strict=True)
+        for event, row in zip(events[:ROWS], rows, strict=True)
         for (name, _), in_event, in_row in zip(columns, event, row, strict=True)
         if in_event != in_row
     }
