@@ -11,3 +11,12 @@ queen_add_module(latest_format
 target_link_libraries(queen_latest_format
   PUBLIC queen_sink_format queen_machine
   PRIVATE queen_crypto zstd::libzstd)
+
+if(BUILD_TESTING)
+  queen_add_unit_tests(latest_format
+    tests/change_reader_test.cc
+    tests/documents_test.cc
+    tests/row_key_test.cc
+    tests/rows_test.cc
+    tests/sorted_changes_test.cc)
+endif()

@@ -138,7 +138,9 @@ bool ChangeReader::read_source_event(BytesView json, Change change, Add add) {
     if (event.unchanged.kind == JsonKind::array) change.unchanged = event.unchanged.text;
   }
   if (!change.is_delete && event.json_nulls.kind == JsonKind::array) {
-    fields_ = fmt::format("{}{},{}", kJsonNullsStart, event.json_nulls.text, event.after.text.substr(1));
+    const BytesView rest = event.after.text.substr(1);
+    fields_ =
+        fmt::format("{}{}{}{}", kJsonNullsStart, event.json_nulls.text, rest.contains('"') ? "," : "", rest);
     change.fields = fields_;
   }
   add(change);
@@ -185,7 +187,21 @@ bool ChangeReader::is_moved(const JsonValue& key, const JsonValue& before) {
   return is_whole && former_key_ != key_;
 }
 
-// The bytes of a key change with its schema, so its fields count wherever they are known.
+// The bytes of a key change with its schema, so its values count wherever they are known.
+void ChangeReader::assign_debezium_key(BytesView bytes, BytesView decoded) {
+  const BytesView json = decoded.empty() ? bytes : decoded;
+  const BytesView document = is_utf8(json) ? content_of(json, key_envelope_) : "";
+  if (assign_key_of_fields(key_, document)) return;
+
+  // Without a schema, a key such as `1e2` may be any text.
+  JsonValue value;
+  if (document.data() != bytes.data() && JsonScanner(document).value(value)) {
+    append_key_part(key_, value);
+  } else {
+    append_key_text(key_, bytes);
+  }
+}
+
 bool ChangeReader::read_debezium_event(const lake::Record& record, Change change, Add add) {
   const MessageContent content = MessageContent::of(record.payload);
   const BytesView json = content.binary ? record.decoded : content.value;
@@ -197,11 +213,7 @@ bool ChangeReader::read_debezium_event(const lake::Record& record, Change change
   }
 
   if (!content.key) return false;
-  const BytesView key_json = record.decoded_key.empty() ? *content.key : record.decoded_key;
-  if (!is_utf8(key_json) || !assign_key_of_fields(key_, content_of(key_json, key_envelope_))) {
-    key_.clear();
-    append_key_text(key_, *content.key);
-  }
+  assign_debezium_key(*content.key, record.decoded_key);
   change.key = key_;
 
   if (content.binary && json.empty()) {
@@ -245,6 +257,7 @@ void ChangeReader::leave_out_placeholders(Change& change) {
   fields.close('}');
   unchanged.close(']');
 
+  if (unchanged_ == "[]") return;
   change.fields = fields_;
   change.unchanged = unchanged_;
 }

@@ -38,6 +38,7 @@ class ChangeReader {
   bool read_source_event(BytesView json, Change change, Add add);
   void read_marker(const JsonValue& sweep, const JsonValue& key);
   bool is_moved(const JsonValue& key, const JsonValue& before);
+  void assign_debezium_key(BytesView bytes, BytesView decoded);
   bool read_debezium_event(const lake::Record& record, Change change, Add add);
   void leave_out_placeholders(Change& change);
   bool read_message(const lake::Record& record, Change change, Add add);

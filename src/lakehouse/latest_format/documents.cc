@@ -26,10 +26,19 @@ std::string signature_of(std::string_view json, std::string_view secret) {
   return hex_lower(crypto::hmac_sha256(secret, json));
 }
 
-bool has_valid_names(const Version& version) {
+bool is_own_name(const std::string& name) {
+  return stamp_of(name).has_value();
+}
+
+bool has_valid_files(const Version& version) {
   return (version.shape || version.files.empty()) &&
-         std::ranges::all_of(version.files,
-                             [](const RowFile& file) { return stamp_of(file.name).has_value(); });
+         std::ranges::all_of(version.files, is_own_name, &RowFile::name);
+}
+
+bool is_valid_state(const State& state) {
+  return has_valid_files(state.working) && (!state.held || has_valid_files(*state.held)) &&
+         (state.published() == nullptr || state.published()->shape) &&
+         std::ranges::all_of(state.metadata, is_own_name);
 }
 
 }  // namespace
@@ -70,9 +79,9 @@ Result<Pointer> parse_pointer(std::string_view json) {
 
 Result<State> parse_state(std::string_view json) {
   auto state = wire::from_json<State>(json, "the state of a latest table");
-  if (!state || (has_valid_names(state->working) && (!state->held || has_valid_names(*state->held))))
-    return state;
-  return Error{Errc::corrupt, "the state of a latest table has a file without columns, or of another table"};
+  if (!state || is_valid_state(*state)) return state;
+  return Error{Errc::corrupt,
+               "the state of a latest table lacks its columns, or has a file of another table"};
 }
 
 std::string encode_signed(Pointer pointer) {

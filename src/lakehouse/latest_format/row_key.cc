@@ -37,8 +37,9 @@ void append_text_part(Bytes& key, KeyTag tag, BytesView text) {
   key += '\0';
 }
 
-// For example `-15e-1` for -1.50.
+// For example `-15e-1` for -1.50. An integer of up to 19 digits is written out, without an exponent.
 std::string canonical_number(BytesView number) {
+  constexpr std::int64_t kIntegerDigitsMax = 19;
   const std::size_t e = std::min(number.find_first_of("eE"), number.size());
   BytesView exponent_text = e < number.size() ? number.substr(e + 1) : "0";
   if (exponent_text.starts_with('+')) exponent_text.remove_prefix(1);
@@ -55,13 +56,21 @@ std::string canonical_number(BytesView number) {
 
   const std::int64_t exponent =
       *written_exponent + static_cast<std::int64_t>(zeros) - static_cast<std::int64_t>(scale);
-  return fmt::format("{}{}e{}", number.starts_with('-') ? "-" : "", digits, exponent);
+  const BytesView sign = number.starts_with('-') ? "-" : "";
+  if (digits.empty()) return "0";
+  if (exponent < 0 || std::ssize(digits) + exponent > kIntegerDigitsMax)
+    return fmt::format("{}{}e{}", sign, digits, exponent);
+  return fmt::format("{}{}{}", sign, digits, std::string(static_cast<std::size_t>(exponent), '0'));
 }
 
+// integral_of() would round to a double, and so give 2^53 + 1 the key of 2^53.
 void append_number_part(Bytes& key, const JsonValue& value) {
   std::optional<std::int64_t> integer = integer_of(value);
-  if (!integer) integer = integral_of(value);
-  if (!integer) return append_text_part(key, kNumberTag, canonical_number(value.text));
+  if (!integer) {
+    const std::string text = canonical_number(value.text);
+    integer = to_number<std::int64_t>(text);
+    if (!integer) return append_text_part(key, kNumberTag, text);
+  }
 
   key += kIntegerTag;
   append_be(key, static_cast<std::uint64_t>(*integer) ^ (1ULL << 63));

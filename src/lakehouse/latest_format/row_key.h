@@ -5,7 +5,7 @@
 //   10                    null
 //   11, 12                false, true
 //   20 and 8 bytes        an integer of 64 bits, big-endian with the sign bit inverted; also 7.0 and 7e0
-//   30, text and 00       any other number, as its digits and exponent without needless zeros
+//   30, text and 00       any other number, as its digits and exponent in one spelling
 //   40, text and 00       a string, with 01 01 for 00 and 01 02 for 01
 //   50, digest and 00     an array or an object
 //

@@ -21,7 +21,7 @@ Column plain_column(std::string_view name, ColumnType type, int id, std::vector<
 bool is_usable_name(std::string_view name) {
   constexpr std::string_view kTaken[] = {"_misfits", "_file", "_pos", "_partition", "_spec_id", "_deleted"};
   return !name.empty() && !is_digit(name.front()) && is_alphanumeric_or(name, "_") &&
-         !name.starts_with("_queen_") && !std::ranges::contains(kTaken, lower_ascii(name));
+         !lower_ascii(name).starts_with("_queen_") && !std::ranges::contains(kTaken, lower_ascii(name));
 }
 
 // A column keeps its name if every reader can use it. The others are named afterwards, so that none of them
