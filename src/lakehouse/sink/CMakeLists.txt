@@ -24,6 +24,7 @@ if(BUILD_TESTING)
     tests/task_decoding_test.cc
     tests/task_lake_checker_test.cc
     tests/task_large_queue_test.cc
+    tests/task_latest_pacing_test.cc
     tests/task_layouts_test.cc
     tests/task_maintenance_test.cc
     tests/task_manager_test.cc

@@ -119,6 +119,9 @@ class FakeBroker final : public BrokerPort {
     executor_.post_after(kv_latency_us, std::move(respond));
   }
 
+  std::optional<machine::KvFound> applied_row(const std::string& key) const override {
+    return live(key).transform([&key](const KvRow& row) { return found_of(key, row); });
+  }
   bool reads_beyond_retention(const std::string&) const override { return has_history; }
   std::int64_t hold_us(const std::string&, const std::string&) const override { return held_us; }
   std::uint64_t compacted_records(const std::string&) const override { return compacted; }

@@ -33,6 +33,7 @@ struct Link {
   Duty duty = Duty::run;
   int ports = 0;                                                                    // that exist
   enum class Bucket : std::uint8_t { up, down, rejects_puts } bucket = Bucket::up;  // for this node only
+  std::optional<std::uint64_t> volume_bytes = {};  // makes the store a directory
 };
 
 // Records requests and forwards them to the shared bucket.
@@ -79,6 +80,7 @@ class LinkedStore final : public s3::ObjectStore {
     if (!inject_failure(done) && !fail_attempt("delete", key, done))
       env_.store.remove(std::move(key), std::move(done));
   }
+  std::optional<std::uint64_t> volume_bytes() override { return link_.volume_bytes; }
   void cancel() override { env_.store.cancel(); }
   void cancel_keys(const std::vector<std::string>& prefixes) override { env_.store.cancel_keys(prefixes); }
 
@@ -130,6 +132,9 @@ class LinkedPort final : public BrokerPort {
   }
   void list_queues(CallDone<std::vector<std::string>> done) override {
     if (!inject_failure(done)) env_.broker.list_queues(std::move(done));
+  }
+  std::optional<machine::KvFound> applied_row(const std::string& key) const override {
+    return env_.broker.applied_row(key);
   }
 
  private:
