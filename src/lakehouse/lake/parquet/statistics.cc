@@ -9,6 +9,7 @@
 #include <cmath>
 #include <deque>
 #include <set>
+#include <variant>
 
 #include "base/text.h"
 #include "lake/parquet/exceptions.h"
