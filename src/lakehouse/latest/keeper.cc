@@ -30,8 +30,11 @@ Keeper::Keeper(sink::QueueContext& context, sink::Lease& lease)
   context.latest = {.table_in_glue = context.latest.table_in_glue};
 }
 
+// A source's table may be empty, and then the history has no window.
 bool Keeper::is_enabled(const sink::Committed& history) const {
-  return context_.sink.unit.maintenance && history.k != 0;
+  const sink::SinkContext& sink = context_.sink;
+  return sink.unit.maintenance && (history.k != 0 || !sink.calls.checked_tables(context_.queue).empty() ||
+                                   sink.calls.applied_row(pointer_key(sink.unit.sink, context_.queue)));
 }
 
 bool Keeper::is_idle(const sink::Committed& history) const {
@@ -171,6 +174,12 @@ Task<Outcome<void>> Keeper::compare_with_bucket(Workspace& work, Table& table) {
   const auto json = co_await sink::get_object(job_, lease_, work.key_of(kSignedPointerName), kSignedBytesMax);
   if (!json) co_return stopped_by(json.error());
   if (!*json) co_return {};
+
+  // Only the commit of a window shows that the queue's objects are this broker's.
+  if (!table.pointer && history_.pointer.k == 0)
+    co_return failed(
+        "the bucket has a latest table that this broker does not know; it is replaced once the lake has a "
+        "message of the queue");
 
   // Without the secret nothing there can be trusted. The table counts as turned off, and so is swept.
   if (!table.pointer) {

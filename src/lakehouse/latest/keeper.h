@@ -5,8 +5,8 @@
 // lease:
 //
 //   mirroring   window 41 ──── window 42 ──── window 43 ──── window 44      never waits for a refresh
-//                        \                             \
-//   keeper                refresh ──▶ pointer           refresh ──▶ pointer
+//                       │                             │
+//   keeper              refresh ──▶ pointer           refresh ──▶ pointer
 //
 // A crash or a former owner leaves only objects that nothing refers to, which the sweep deletes (sweep.h).
 //

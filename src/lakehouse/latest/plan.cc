@@ -56,15 +56,14 @@ class Planner {
     if (table_.is_on()) return table_.pointer->definition.key == KeyKind::source;
 
     const auto is_whole = [this](const machine::CheckedTable& source) {
-      return !why_history_lacks({.key = KeyKind::source, .from = source.copied_from});
+      return source.copied_from != 0 &&
+             !why_history_lacks({.key = KeyKind::source, .from = source.copied_from});
     };
     return in_.is_on_for_sources && std::ranges::any_of(in_.sources, is_whole);
   }
 
   // Returns why the history table cannot make the table from its beginning, or nullopt if it can.
   std::optional<std::string> why_history_lacks(const Definition& definition) const {
-    if (definition.key == KeyKind::source && definition.from == 0)
-      return "the source has not copied all rows";
     if (std::max(history_.expired_before, in_.policy.drop_before) > definition.from)
       return "they have expired from the history table";
     if (definition.key == KeyKind::source && in_.mirrored_from - kRegistrationUs > definition.from)
@@ -104,14 +103,20 @@ class Planner {
     }
 
     const machine::CheckedTable& source = plan_.source.emplace(in_.sources.front());
+    // Without a copy, nothing tells its events from those of an earlier source.
+    if (source.copied_from == 0) {
+      plan_.needs_history_from = INT64_MAX;
+      return report(Phase::waiting, false, "the source has not copied all rows; resync the table");
+    }
+
     plan_.definition = {.table = source.table, .requested_at = in_.request ? in_.request->requested_at : 0};
     const std::int64_t limit = std::min(in_.history.complete_through, source.checked_before);
     const bool may_follow_copy = source.is_being_copied && limit > source.copied_from;
 
     // A period that has ended is still published first, or frequent repairs would hold the table back for
     // good.
-    const auto period =
-        std::ranges::find_last_if(source.periods, [&](const auto& one) { return one.from <= limit; });
+    const auto period = std::ranges::find_last_if(
+        source.periods, [&](const auto& one) { return one.from <= limit && one.copied_from != 0; });
     if (!period.empty() && aim_at(period.front(), limit) && !(may_follow_copy && has_reached_aim()))
       return true;
 

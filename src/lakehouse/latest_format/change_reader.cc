@@ -16,6 +16,19 @@
 namespace queen::latest {
 namespace {
 
+constexpr std::string_view kDeadLetterCopyPrefix = "dlq:";
+
+// What Debezium sends for a large value that an update has not changed, by the type of its column. Each may
+// also be the only element of an array.
+constexpr std::string_view kPlaceholders[] = {
+    R"("__debezium_unavailable_value")",
+    R"("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==")",                             // bytea
+    R"("b68a35a7-17ad-35b3-af2a-ae46edb4545a")",                                 // uuid[]
+    R"({"__debezium_unavailable_value":"__debezium_unavailable_value"})",        // hstore as a map
+    R"("{\"__debezium_unavailable_value\":\"__debezium_unavailable_value\"}")",  // hstore as JSON
+    "[95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,118,97,108,117,"
+    "101]"};
+
 // Calls `visit(name, value)` for each field. Returns whether `json` is an object.
 template <class Visit>
 bool each_field(BytesView json, const Visit& visit) {
@@ -94,6 +107,9 @@ ChangeReader::ChangeReader(const Definition& definition, RowKind kind)
 }
 
 void ChangeReader::read(const lake::Record& record, Add add) {
+  // A dead letter that is sent again is no new change of the database, and later ones may have been applied.
+  if (row_kind_ != RowKind::message && record.transaction_id.starts_with(kDeadLetterCopyPrefix)) return;
+
   // Only the last part can order two partitions within one entry of the log, and any order will do.
   const Change change{.position = {.first = static_cast<std::uint64_t>(record.ts),
                                    .second = record.offset,
@@ -233,12 +249,9 @@ bool ChangeReader::read_debezium_event(const lake::Record& record, Change change
   return true;
 }
 
-// Debezium sends a placeholder for a large value that an update has not changed: as text, as bytes in base64,
-// or as the only element of an array.
 void ChangeReader::leave_out_placeholders(Change& change) {
-  constexpr std::string_view kText = R"("__debezium_unavailable_value")";
-  constexpr std::string_view kBytes = R"("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==")";
-  if (!change.fields.contains(kText) && !change.fields.contains(kBytes)) return;
+  if (std::ranges::none_of(kPlaceholders, [&change](BytesView one) { return change.fields.contains(one); }))
+    return;
 
   fields_.clear();
   unchanged_.clear();
@@ -248,7 +261,7 @@ void ChangeReader::leave_out_placeholders(Change& change) {
   each_field(change.fields, [&](const JsonValue& name, const JsonValue& value) {
     const auto elements = elements_of(value);
     const BytesView text = elements && elements->size() == 1 ? elements->front().text : value.text;
-    if (text == kText || text == kBytes) {
+    if (std::ranges::contains(kPlaceholders, text)) {
       unchanged.raw(name.text);
     } else {
       fields.name(name.unquoted()).raw(value.text);

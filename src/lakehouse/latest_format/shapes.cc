@@ -24,11 +24,16 @@ lake::Columns final_columns(const lake::Columns& history) {
   return columns;
 }
 
+// MongoDB's connector sends `after` as text, which has no fields to make a row of.
 bool has_debezium_events(const lake::Columns& columns) {
-  const auto has = [&](std::string_view pointer) {
-    return std::ranges::contains(columns, pointer, &Column::pointer);
+  const auto find = [](std::span<const Column> among, std::string_view pointer) {
+    const auto found = std::ranges::find(among, pointer, &Column::pointer);
+    return found != among.end() ? &*found : nullptr;
   };
-  return has("/op") && has("/source") && (has("/after") || has("/before"));
+  const Column* source = find(columns, "/source");
+  const Column* row = find(columns, "/after") != nullptr ? find(columns, "/after") : find(columns, "/before");
+  return find(columns, "/op") != nullptr && source != nullptr &&
+         find(source->fields, "/connector") != nullptr && row != nullptr && !row->is_leaf();
 }
 
 // What inference only remembers for itself has no effect on a cell.

@@ -222,7 +222,13 @@ Reply<IcebergTables> list_tables(Request& request) {
   const auto lake = find_namespace(request, request.param("namespace"));
   if (!lake) return lake.error();
 
+  // The empty table of a source has no history table.
   std::vector<std::string> committed = lake->committed_queues();
+  if (request.param("namespace") == kLatestNamespace) {
+    std::ranges::move(lake->live_queues(), std::back_inserter(committed));
+    std::ranges::sort(committed);
+    committed.erase(std::ranges::unique(committed).begin(), committed.end());
+  }
   const std::map<std::string, std::string> other_names = lake->other_table_names(committed);
   const auto queues =
       api::visible_rows(request, std::move(committed), [](const auto& name) { return api::RowPlace{name}; });

@@ -74,7 +74,7 @@ LatestReport current_report(const Request& request, const Lake& lake, const Late
     report = changed_to(LatestPhase::current, "");
   if (reported && report.phase != LatestPhase::current) return report;
 
-  if (!lake.pointer(rows.queue).value_or(std::nullopt))
+  if (!is_published && !lake.pointer(rows.queue).value_or(std::nullopt))
     return changed_to(LatestPhase::building, "the lake has no message of the queue yet");
   if (!is_published) return changed_to(LatestPhase::building, kBeingBuilt);
   if (rows.pointer->definition.requested_at < rows.request_or_default().requested_at)

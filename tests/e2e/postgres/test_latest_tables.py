@@ -11,6 +11,7 @@ from erasures import erase, wait_erasure
 from iceberg_readers import wait_committed
 from latest_status import latest_of, turn_on_latest, wait_latest_complete
 from postgres import CONNECTORS
+from queue_ops import ack, dead_letters, pop_as
 from source_lake import Lake
 from sources import Source, table
 
@@ -235,11 +236,41 @@ def test_a_table_that_was_never_copied_gets_none_until_it_is_resynced(lake, sour
     assert latest_of(lake.broker, "orders") == {}
 
     turn_on_latest(lake.broker, "orders", "source")
-    assert "has not copied all rows" in lake.wait_latest("orders", healthy=False)["reason"]
+    assert "has not copied all rows; resync" in lake.wait_latest("orders", healthy=False)["reason"]
     assert not is_in_catalog(lake, "orders")
 
     resync_table(source, "orders")
     lake.wait_rows_of("orders", "orders")
+
+
+@pytest.mark.full
+def test_an_empty_table_has_its_columns(lake, source, database):
+    database.sql("CREATE TABLE orders (id int PRIMARY KEY, note text)")
+    source.start(table("orders"))
+
+    lake.wait_latest("orders", phase="current", rows=0)
+    assert lake.latest_types("orders") == [("id", "INTEGER"), ("note", "VARCHAR")]
+    listed = lake.broker.get("/iceberg/v1/namespaces/latest/tables").json()["identifiers"]
+    assert [each["name"] for each in listed] == ["orders"]
+
+    database.sql("INSERT INTO orders VALUES (1, 'a')")
+    lake.wait_rows_of("orders", "orders")
+
+
+@pytest.mark.full
+def test_a_dead_letter_that_is_sent_again_brings_no_row_back(lake, source, database):
+    database.sql(ORDERS)
+    source.start(table("orders", "single"))
+    lake.wait_rows_of("orders", "orders")
+    ack(lake.broker, pop_as(lake.broker, "orders", batch=2, subscriptionMode="all")["messages"], "dlq", "g")
+    database.sql("DELETE FROM orders WHERE id = 1; UPDATE orders SET note = 'new'")
+    lake.wait_rows([(2, "new")], "orders")
+
+    letters = dead_letters(lake.broker, "orders")
+    assert [lake.broker.post(f"/api/v1/dlq/{letter['id']}/replay", {}).status_code for letter in letters] == [200, 200]
+    database.sql("INSERT INTO orders VALUES (3, 'c')")
+
+    lake.wait_rows([(2, "new"), (3, "c")], "orders")
 
 
 def test_a_queue_that_mixes_tables_is_refused(lake, source, database):

@@ -16,7 +16,7 @@ UNAVAILABLE = "__debezium_unavailable_value"
 
 
 def event(op: str, after: dict | None = None, before: dict | None = None) -> dict:
-    return {"before": before, "after": after, "source": {"table": "orders"}, "op": op, "ts_ms": 1}
+    return {"before": before, "after": after, "source": {"connector": "postgresql"}, "op": op, "ts_ms": 1}
 
 
 def compact(value) -> bytes:
@@ -38,7 +38,7 @@ def enveloped(key: int, value: dict | None, columns: list[dict]) -> dict:
     fields = [
         struct("before", columns),
         struct("after", columns),
-        struct("source", [{"type": "string", "field": "table"}]),
+        struct("source", [{"type": "string", "field": "connector"}]),
         {"type": "string", "field": "op"},
         {"type": "int64", "field": "ts_ms"},
     ]
@@ -134,7 +134,7 @@ def test_avro_events_follow_a_change_of_type(make_broker, bucket, registry):
 
     def record(key: int, value: dict | None, integer: str, total: str) -> dict:
         row = avro_record("Value", id=integer, total=total, body=["null", "string"], blob="bytes")
-        source = avro_record("Source", table="string")
+        source = avro_record("Source", connector="string")
         envelope = avro_record(
             "Envelope", before=["null", row], after=["null", "Value"], source=source, op="string", ts_ms="long"
         )

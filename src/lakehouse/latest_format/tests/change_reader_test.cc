@@ -1,8 +1,10 @@
 #include "latest_format/change_reader.h"
 
+#include <fmt/ranges.h>
 #include <gmock/gmock.h>
 
 #include <deque>
+#include <ranges>
 
 #include "base/message_content.h"
 #include "latest_format/tests/samples.h"
@@ -172,6 +174,14 @@ TEST_F(DebeziumEvents, PlaceholdersLeaveValuesUnchanged) {
        .key = kKey});
   EXPECT_THAT(change, ElementsAre(Puts("7", R"({"id":7})")));
   EXPECT_EQ(change.at(0).unchanged, R"(["a","b","c"])");
+
+  const std::string others = fmt::format(
+      R"({{"op":"u","after":{{"ints":[{0}],"map":{{"{1}":"{1}"}},"json":"{{\"{1}\":\"{1}\"}}"}}}})",
+      fmt::join(
+          std::string_view("__debezium_unavailable_value") | std::views::transform([](char c) { return +c; }),
+          ","),
+      "__debezium_unavailable_value");
+  EXPECT_EQ(read({.value = others, .key = kKey}).at(0).unchanged, R"(["ints","map","json"])");
 
   const BytesView nested = R"({"op":"u","after":{"a":{"b":"__debezium_unavailable_value"}}})";
   EXPECT_EQ(read({.value = nested, .key = kKey}).at(0).unchanged, "");

@@ -145,7 +145,7 @@ TEST(MessageRows, EveryPartOfTheContentComesBack) {
             std::tuple(R"({"n":7})", avro, "8"));
 }
 
-constexpr BytesView kDebeziumEvent = R"({"op":"c","source":{"db":"d"},"after":{"id":1,"ts":"x"}})";
+constexpr BytesView kDebeziumEvent = R"({"op":"c","source":{"connector":"d"},"after":{"id":1,"ts":"x"}})";
 
 TEST(DebeziumRows, HaveTheFieldsOfAfter) {
   const Shape shape = SampleHistory().add(kDebeziumEvent).shape;
@@ -159,6 +159,9 @@ TEST(DebeziumRows, HaveTheFieldsOfAfter) {
 
 TEST(Shapes, OnlyTheMessagesKeyMakesDebeziumsRowsAndRowsKeepTheirKind) {
   EXPECT_EQ(SampleHistory().add(kDebeziumEvent, KeyKind::partition).shape.kind, RowKind::message);
+  for (const BytesView other : {R"({"op":"add","source":{"app":"web"},"after":{"id":1}})",
+                                R"({"op":"c","source":{"connector":"mongodb"},"after":"{}"})"})
+    EXPECT_EQ(SampleHistory().add(other).shape.kind, RowKind::message) << other;
 
   SampleHistory history;
   history.add(R"({"n":1})");
