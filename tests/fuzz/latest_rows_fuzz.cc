@@ -79,6 +79,7 @@ void check_changes(const Definition& definition, const ShapeOrigin& origin, std:
 
 }  // namespace
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   constexpr std::size_t kMessagesMax = 4;
   std::string_view input(reinterpret_cast<const char*>(data), size);

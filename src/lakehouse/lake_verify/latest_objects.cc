@@ -249,12 +249,11 @@ Status LatestObjects::check_hint(const std::string& hinted, const latest::Pointe
 // The state of the commit that wrote the metadata may have been swept, if later ones have changed no row.
 Status LatestObjects::find_hinted_state(LatestRoot& root) {
   std::vector<std::string> names;
-  const Status listed =
-      bucket_.each_key(key_of("states/"), [&](const std::string& key, const s3::ObjectDetails&) {
-        std::string name = key.substr(folder_.size() + 1);
-        if (latest::stamp_of(name) >= latest::stamp_of(root.hinted)) names.push_back(std::move(name));
-        return Status();
-      });
+  Status listed = bucket_.each_key(key_of("states/"), [&](const std::string& key, const s3::ObjectDetails&) {
+    std::string name = key.substr(folder_.size() + 1);
+    if (latest::stamp_of(name) >= latest::stamp_of(root.hinted)) names.push_back(std::move(name));
+    return Status();
+  });
   if (!listed) return listed;
 
   const std::size_t known_faults = faults_.size();

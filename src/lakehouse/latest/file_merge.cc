@@ -43,7 +43,8 @@ Result<bool> FileMerge::step(std::uint64_t bytes) {
     if (change == nullptr && !parts_.is_removed) add_run(kOldInput, old_index_, old_rows_ - old_index_);
     if (change == nullptr && !parts_.is_removed) old_index_ = old_rows_;
     while (old_index_ < old_rows_ && (change == nullptr || old_row_.key < change->key)) {
-      if ((done += kBytesOfAKey) > bytes) return false;
+      done += kBytesOfAKey;
+      if (done > bytes) return false;
       const bool is_removed = parts_.is_removed && parts_.is_removed(old_row_);
       has_changed_ = has_changed_ || is_removed;
       add_run(kOldInput, old_index_++, is_removed ? 0 : 1);

@@ -158,8 +158,11 @@ Task<Outcome<void>> Keeper::load() {
   if (table.is_on()) {
     Outcome<State> state = co_await download_state(work, table.pointer->state);
     if (!state && !state.error().damaged) co_return std::unexpected(std::move(state.error()));
-    if (state) table.state = *std::move(state);
-    if (!state) table.damage = std::move(state.error().stop.why);
+    if (state) {
+      table.state = *std::move(state);
+    } else {
+      table.damage = std::move(state.error().stop.why);
+    }
   }
 
   table_ = std::move(table);

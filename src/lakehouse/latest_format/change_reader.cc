@@ -20,14 +20,15 @@ constexpr std::string_view kDeadLetterCopyPrefix = "dlq:";
 
 // What Debezium sends for a large value that an update has not changed, by the type of its column. Each may
 // also be the only element of an array.
+constexpr std::string_view kPlaceholderBytes =
+    "[95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,118,97,108,117,101]";
 constexpr std::string_view kPlaceholders[] = {
     R"("__debezium_unavailable_value")",
     R"("X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==")",                             // bytea
     R"("b68a35a7-17ad-35b3-af2a-ae46edb4545a")",                                 // uuid[]
     R"({"__debezium_unavailable_value":"__debezium_unavailable_value"})",        // hstore as a map
     R"("{\"__debezium_unavailable_value\":\"__debezium_unavailable_value\"}")",  // hstore as JSON
-    "[95,95,100,101,98,101,122,105,117,109,95,117,110,97,118,97,105,108,97,98,108,101,95,118,97,108,117,"
-    "101]"};
+    kPlaceholderBytes};
 
 // Calls `visit(name, value)` for each field. Returns whether `json` is an object.
 template <class Visit>

@@ -83,7 +83,8 @@ RowDecoder::RowDecoder(const RowLayout& layout, std::vector<lake::Column> column
 Result<RowDecoder> RowDecoder::open(const RowLayout& layout, BytesView file, Part part) {
   using namespace lake;
   std::vector<Column> columns;
-  if (part == Part::whole && layout.kind() == RowKind::source) columns = layout.typed();
+  if (part == Part::whole && layout.kind() == RowKind::source)
+    columns.assign(layout.typed().begin(), layout.typed().end());
 
   const std::vector<Column> others =
       part == Part::keys ? layout.columns_with({kRowKeyFieldId})

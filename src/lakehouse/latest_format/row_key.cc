@@ -10,20 +10,13 @@
 namespace queen::latest {
 namespace {
 
-enum KeyTag : char {
-  kNullTag = 0x10,
-  kFalseTag = 0x11,
-  kTrueTag = 0x12,
-  kIntegerTag = 0x20,
-  kNumberTag = 0x30,
-  kTextTag = 0x40,
-  kNestedTag = 0x50,
-};
+constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = 0x20, kNumberTag = 0x30,
+               kTextTag = 0x40, kNestedTag = 0x50;
 
 constexpr std::size_t kTextBytesMax = 96, kKeptTextBytes = 64, kDigestDigits = 40;
 static_assert(kKeptTextBytes + kDigestDigits > kTextBytesMax, "a shortened text would equal a whole one");
 
-void append_text_part(Bytes& key, KeyTag tag, BytesView text) {
+void append_text_part(Bytes& key, char tag, BytesView text) {
   const bool is_long = text.size() > kTextBytesMax;
   const BytesView kept = is_long ? text.substr(0, kKeptTextBytes) : text;
 

@@ -43,7 +43,7 @@ Result<bool> ChangeBuffer::drain_into(SortedRun& run, std::uint64_t bytes) {
     std::ranges::sort(entries_, [](const Entry& one, const Entry& other) {
       if (one.head != other.head || one.neck != other.neck)
         return std::tie(one.head, one.neck) < std::tie(other.head, other.neck);
-      const auto order = key_of_change(one.encoded) <=> key_of_change(other.encoded);
+      const int order = key_of_change(one.encoded).compare(key_of_change(other.encoded));
       return order != 0 ? order < 0 : change_in(one.encoded).position < change_in(other.encoded).position;
     });
     drained_ = 0;

@@ -64,6 +64,7 @@ SortedRun drained(ChangeBuffer& buffer, std::uint64_t step_bytes) {
 
 Result<Model> merged(const std::vector<SortedRun>& runs, std::uint64_t read_bytes) {
   std::vector<std::vector<RunBlock>> blocks;
+  blocks.reserve(runs.size());
   for (const SortedRun& run : runs) blocks.push_back(run.blocks);
   RunMerge merge(std::move(blocks), read_bytes, kSeed);
 

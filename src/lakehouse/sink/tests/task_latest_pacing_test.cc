@@ -109,7 +109,7 @@ TEST_F(LatestPacing, ReplacedFilesTakeAtMostFourTimesTheTable) {
 TEST_F(LatestPacing, ReplacedFilesTakeAtMostATenthOfTheVolume) {
   run(1024 * kMiB, 100 * kMiB);
   EXPECT_LE(replaced_bytes_max, 10 * kMiB);
-  EXPECT_GE(large.refreshes, 2 * kWindows * kWindowUs / kGraceUs);
+  EXPECT_GE(large.refreshes, kWindows * kWindowUs * 2 / kGraceUs);
   expect_no_table_waits_too_long();
 }
 
