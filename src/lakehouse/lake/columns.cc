@@ -221,9 +221,11 @@ Status check_tree_size(const Columns& tree) {
   if (tree.last_id < kFieldIdMax || tree.last_id > kTreeFieldIdMax)
     return Error{Errc::invalid, fmt::format("lastId must be from {} to {}", kFieldIdMax, kTreeFieldIdMax)};
   // A later revision would keep every object out of date, however often it is rewritten.
-  if (std::max({newest, tree.fill_before, tree.refill_before, tree.purge_before}) > tree.revision)
-    return Error{Errc::invalid,
-                 "since, fillBefore, refillBefore and purgeBefore must not be above the revision"};
+  if (std::max({newest, tree.fill_before, tree.refill_before, tree.purge_before, tree.former_names_before}) >
+      tree.revision)
+    return Error{
+        Errc::invalid,
+        "since, fillBefore, refillBefore, purgeBefore and formerNamesBefore must not be above the revision"};
   if (leaves_without_successors(tree) > kLeavesMax) return above("leaves", kLeavesMax);
   if (successors > kSuccessorsMax) return above("successors", kSuccessorsMax);
   if (elements > kSchemaElementsMax) return above("schema elements", kSchemaElementsMax);

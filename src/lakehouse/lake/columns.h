@@ -156,6 +156,9 @@ struct Columns : std::vector<Column> {
   int refill_before = 0;
   // Objects of an earlier revision than this may have, in their footers, names that an erasure has dropped.
   int purge_before = 0;
+  // Likewise for guessed names that have left the tree in any other way. No one can tell whose they were, so
+  // the next erasure has those objects purged.
+  int former_names_before = 0;
   OmittedKeys omitted_keys = OmittedKeys::none;  // of the payload itself
   TreeRules rules = TreeRules::v1;
   // Paths that older payloads may have, and that are free for an automatic column again. Its arrival raises

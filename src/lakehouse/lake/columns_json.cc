@@ -297,6 +297,7 @@ std::string encode_columns(const Columns& columns) {
     json.name("fillBefore").number(columns.fill_before);
     if (columns.refill_before != 0) json.name("refillBefore").number(columns.refill_before);
     if (columns.purge_before != 0) json.name("purgeBefore").number(columns.purge_before);
+    if (columns.former_names_before != 0) json.name("formerNamesBefore").number(columns.former_names_before);
     write_omitted_keys(json, columns.omitted_keys);
     if (columns.rules != TreeRules::v1) json.name("rules").number(int{std::to_underlying(columns.rules)});
     write_strings(json, "released", columns.released);
@@ -325,6 +326,7 @@ Result<Columns> parse_columns(std::string_view json) {
     columns.fill_before = integer_field(*members, "fillBefore");
     columns.refill_before = integer_field(*members, "refillBefore");
     columns.purge_before = integer_field(*members, "purgeBefore");
+    columns.former_names_before = integer_field(*members, "formerNamesBefore");
     columns.omitted_keys = read_omitted_keys(*members);
     columns.logical_types = is_true_field(*members, "logicalTypes");
     if (!read_strings(*members, "released", columns.released))

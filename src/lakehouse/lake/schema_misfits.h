@@ -12,14 +12,43 @@
 //   decimal(4,1)      1234.5            decimal(5,1), in place
 //   decimal(4,1)      0.25              decimal(12,9)
 //
+// A time under a `date` makes it a `timestamp`. Older rows are tried in the same way before a column is
+// filled from them, and there a guessed type is widened too, because a survey does not see decoded values.
+//
 // No I/O.
 #pragma once
+
+#include <map>
+#include <optional>
+#include <string>
 
 #include "base/function_ref.h"
 #include "lake/survey.h"
 #include "lake/typed/extractor.h"
 
 namespace queen::lake {
+
+// What a trial conversion has found.
+class Trial {
+ public:
+  // Takes the misfits of `extractor` from now on. This object must outlive its use.
+  void observe(Extractor& extractor);
+
+  bool has_misfits(const Column& column) const { return misfit_kinds_.contains(column.id); }
+  // Returns `leaf` with a type that holds more of its misfits, if there is one.
+  std::optional<Column> widened(const Column& leaf) const;
+
+ private:
+  void add(const Column& column, const JsonValue& value);
+
+  struct Widening {
+    std::string tried;  // the name of the type, which a window may have changed since
+    Column type;
+  };
+  // Both by field id.
+  std::map<int, ValueKinds> misfit_kinds_;
+  std::map<int, Widening> widenings_;  // of the types from schemas
+};
 
 // Passes each record of the window to the extractor.
 using TrialConversion = FunctionRef<void(Extractor&)>;
@@ -28,5 +57,9 @@ using TrialConversion = FunctionRef<void(Extractor&)>;
 // `inferred`, or else valid columns that can follow `current`.
 Columns with_room_for_misfits(const Columns& current, const Columns& inferred, const Survey& survey,
                               TrialConversion convert_window);
+
+// For a trial of older rows with `current` or an earlier revision. A column that gets a successor is hidden.
+// Returns `current`, or its next revision, which needs a trial of its own.
+Columns with_room_for_older_rows(const Columns& current, const Trial& trial);
 
 }  // namespace queen::lake

@@ -12,10 +12,15 @@ namespace queen::lake {
 
 // Gives each successor for which `is_filled` returns true the name and the place of the column that it
 // replaces, unless that column is itself a successor, and shows the hidden columns that are filled. Returns
-// `current` if there is none, or else its next revision.
+// `current` if there is none, or else its next revision. If `current` has no room for a successor, a hidden
+// column may be waiting for one, and is shown only by the next call.
 Columns promote_successors(const Columns& current, FunctionRef<bool(const Column& successor)> is_filled);
 
 bool has_successors(const Columns& tree);
+// Returns how many more successors `tree` may have.
+std::size_t room_for_successors(const Columns& tree);
+// Returns the revision with which the newest successor began, or 0.
+int newest_successor_since(const Columns& tree);
 // Returns whether a column is hidden only because older objects have yet to be filled with it.
 bool has_unfilled_columns(const Columns& tree);
 // Returns the revision with which the newest of those began, or 0.
@@ -30,6 +35,9 @@ void hide_replaced_columns(std::vector<Column>& siblings, int revision);
 // Returns `current` without these leaves and what that leaves empty: itself, or else its next revision.
 // Older objects are then to be purged of their names.
 Columns without_leaves(const Columns& current, const std::set<int>& ids);
+
+// Has older objects purged of the names that left the tree earlier. Returns `current`, or its next revision.
+Columns with_former_names_purged(const Columns& current);
 
 using MisfitsOf = FunctionRef<std::uint64_t(int id)>;
 

@@ -38,6 +38,7 @@ struct Shape {
   bool key_is_data = false;                // its key looks like an id, a date or an address
   bool has_keys_of_data = false;           // most keys of one of the objects do
   std::uint64_t odd_rows = 0, last_odd_row = 0;  // those with an odd object here
+  bool has_wide_objects = false;                 // one of them has more than kOrdinaryKeysMax keys
   std::size_t position = SIZE_MAX;               // the lowest that its key has in an object
   const Column* column = nullptr;  // that is expected to take them, unless it is a leaf without checks
 

@@ -9,6 +9,7 @@
 //   a former name for another field          gains a column, which has that key from this schema on
 //   a wider integer or decimal               widens the column
 //   another number type                      gains a successor (inference.h)
+//   a time instead of a date                 gains a successor, in which a date is its midnight in UTC
 //   a string instead of bytes                gains a successor, which has the bytes as base64
 //   any other type                           stays, and values that do not fit are misfits
 //

@@ -106,6 +106,12 @@ Task<JobResult<void>> visit_files(Draft& draft, const FileFilter& wanted, const 
   co_return {};
 }
 
+// The JSON that is decoded from other formats would give wrong guesses, such as `string` for bytes.
+bool has_json_schema(const lake::Record& record, const MessageContent& content) {
+  return content.binary && !record.decoded.empty() &&
+         is_json(lake::RowSchemas::of(content.value, "").value_body);
+}
+
 }  // namespace
 
 Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFilter wanted) {
@@ -123,13 +129,20 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
     if (!is_wanted) skip(file);
     return is_wanted;
   };
-  const RecordVisitor add = [&census](const lake::Record& record) {
+
+  lake::Extractor extractor(draft.pointer.columns);
+  census->trial.observe(extractor);
+  std::vector<lake::LeafCell> cells;
+  const RecordVisitor add = [&](const lake::Record& record) {
+    extract_cells(extractor, record, cells);
+
     const MessageContent content = MessageContent::of(record.payload);
     if (!content.binary) census->survey.add(content.value);
+    if (has_json_schema(record, content)) census->survey.add(record.decoded);
     if (content.key) census->survey.add(*content.key, lake::Survey::Part::key);
     ++census->rows;
 
-    // The fields of a JSON Schema's values can have guessed types too, and would seem to be rare.
+    // A guessed field that Avro or Protobuf values have too would seem to be rare.
     if (!record.decoded.empty()) census->is_of_whole_table = false;
     return true;
   };
@@ -147,6 +160,8 @@ Task<JobResult<std::set<int>>> find_leaves_without_values(Draft& draft) {
     if (column.is_leaf()) leaves.push_back(column.id);
     if (column.is_leaf() && column.has_type_from(lake::TypeSource::values)) unseen.insert(column.id);
   });
+
+  if (unseen.empty()) co_return unseen;
 
   const auto note_misfits = [&](const Misfits& counts) {
     lake::each_column(tree, [&](const lake::Column& column) {

@@ -6,6 +6,7 @@
 #include <memory>
 #include <set>
 
+#include "lake/schema_misfits.h"
 #include "lake/survey.h"
 #include "maintenance/draft.h"
 
@@ -17,9 +18,10 @@ struct Census {
   lake::Survey survey;
   std::uint64_t rows = 0;
   bool is_of_whole_table = false;
+  lake::Trial trial = {};
 };
-// Surveys the JSON payloads in the files that `wanted` selects. Decoded values have the columns of their
-// schemas. A file that is missing or damaged is left out, so that it holds up no fill of the others.
+// Surveys the payloads that were produced as JSON in the files that `wanted` selects, and converts all their
+// rows on trial. A file that is missing or damaged is left out, so that it holds up no fill of the others.
 Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFilter wanted);
 
 // Returns the ids of the leaves with a guessed type for which no row has a value, not even one that does not

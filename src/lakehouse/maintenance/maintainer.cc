@@ -56,8 +56,13 @@ Task<CallOutcome<void>> each_maintenance_row(
 // the text siblings that `misfits` call for.
 lake::Columns next_columns(const lake::Columns& columns, int filled_revision, const Misfits& misfits) {
   if (!columns.is_tree()) return columns;
-  const lake::Columns promoted = lake::promote_successors(
+  lake::Columns promoted = lake::promote_successors(
       columns, [&](const lake::Column& one) { return one.since <= filled_revision; });
+
+  // A column with misfits may have found no room for its successor. The census before a refill adds that.
+  if (promoted.revision != columns.revision && lake::room_for_successors(columns) == 0 &&
+      misfits.values() > 0 && columns.rules != lake::TreeRules::v1)
+    promoted.refill_before = promoted.revision;
   return misfits.empty()
              ? promoted
              : lake::with_text_siblings(promoted, [&misfits](int id) { return misfits.count_of(id); });
@@ -65,8 +70,9 @@ lake::Columns next_columns(const lake::Columns& columns, int filled_revision, co
 
 lake::Columns columns_after(const Census& census, const lake::Columns& columns) {
   const bool counts_all = census.is_of_whole_table && census.survey.complete();
-  return lake::infer_from_table(columns, census.survey,
-                                counts_all ? std::optional(census.rows) : std::nullopt);
+  const lake::Columns inferred =
+      lake::infer_from_table(columns, census.survey, counts_all ? std::optional(census.rows) : std::nullopt);
+  return lake::with_room_for_older_rows(inferred, census.trial);
 }
 
 }  // namespace
@@ -316,8 +322,8 @@ class Maintainer::Pass {
     co_return checked;
   }
 
-  // Looks for the columns that older rows need: before a fill that is not merely one of successors, and
-  // whenever a quarter more rows have a value without a column. Sets `census_` if there are any.
+  // Looks for the columns and types that older rows need: before a fill, and whenever a quarter more rows
+  // have a value without a column. Sets `census_` if there are any.
   Task<JobResult<void>> survey_older_rows(Draft& draft, FileFilter is_outdated, bool requested) {
     const lake::Columns& columns = draft.pointer.columns;
     if (!columns.automatic || columns.rules == lake::TreeRules::v1) co_return {};
@@ -331,18 +337,25 @@ class Maintainer::Pass {
     if (state_.surveyed_revision > columns.revision) state_.surveyed_revision.reset();
     const bool is_for_fill = state_.surveyed_revision.value_or(0) < unfilled_before ||
                              (requested && schedule_.surveyed_request != policy_.compact_before);
+    // A successor holds all that its column has held, so only the other values can surprise it: a map takes
+    // the keys that its struct has left out.
+    const bool is_for_successors =
+        state_.surveyed_revision.value_or(0) < lake::newest_successor_since(columns);
+    const bool is_required = is_for_fill || is_for_successors;
     const bool has_more_unplaced = unplaced > known + known / 4;
-    if (!is_for_fill && !has_more_unplaced) co_return {};
+    if (!is_required && !has_more_unplaced) co_return {};
 
     // Only the whole table shows which fields are rare enough to give way.
-    const bool is_nearly_full = unplaced > 0 && 2 * lake::count_leaves(columns) > lake::kLeavesMax;
+    const bool needs_whole_table = (is_for_fill || has_more_unplaced) && unplaced > 0 &&
+                                   2 * lake::count_leaves(columns) > lake::kLeavesMax;
     const FileFilter wanted = [&](const LiveFile& file) {
-      return file.parquet() && (is_nearly_full || file.object.misfits.unplaced_rows() > 0 ||
-                                (is_for_fill && is_outdated(file)));
+      return file.parquet() &&
+             (needs_whole_table || file.object.misfits.unplaced_rows() > 0 ||
+              (is_for_fill && is_outdated(file)) || (is_for_successors && file.object.misfits.values() > 0));
     };
     const auto bytes = co_await measure_files(draft, wanted);
     if (!bytes) co_return bytes.error();
-    if (!is_for_fill && state_.fill_bytes + *bytes > job_.sink.node.fill_bytes_per_day) co_return {};
+    if (!is_required && state_.fill_bytes + *bytes > job_.sink.node.fill_bytes_per_day) co_return {};
 
     if (*bytes > 0) {
       auto census = co_await take_census(draft, wanted);
@@ -356,17 +369,17 @@ class Maintainer::Pass {
     schedule_.surveyed_request = policy_.compact_before;
     state_.surveyed_revision = columns.revision;
     state_.surveyed_unplaced = unplaced;
-    if (!is_for_fill) state_.fill_bytes += *bytes;
+    if (!is_required) state_.fill_bytes += *bytes;
     if (*bytes > 0) co_await store_state();
     co_return {};
   }
 
-  // An erasure ends with the columns that only its rows had a value for, because their names can be personal
-  // data.
+  // An erasure ends with the columns that have no value left, because their names can be personal data. That
+  // holds even if it has found no row: retention may have taken them first.
   Task<JobResult<void>> erase(Draft& draft) {
     const std::vector<TableErasure> earlier = draft.inventory.erasures;
     const auto erased = co_await erase_records(draft);
-    const auto ends = [](const TableErasure& one) { return one.rewritten() && one.k == 0 && one.rows > 0; };
+    const auto ends = [](const TableErasure& one) { return one.rewritten() && one.k == 0; };
     if (draft.operation != Operation::erase || draft.inventory.first_k != 1 ||
         std::ranges::none_of(draft.inventory.erasures, ends))
       co_return erased;
@@ -374,6 +387,7 @@ class Maintainer::Pass {
     auto emptied = co_await find_leaves_without_values(draft);
     if (emptied && (emptied->empty() || owner_.context_.fields_with_values)) {
       emptied_leaves_ = *std::move(emptied);
+      ends_erasure_ = true;
       co_return erased;
     }
 
@@ -570,7 +584,8 @@ class Maintainer::Pass {
                                 .misfits = misfits_of(draft.inventory),
                                 .former_misfits = draft.pointer.misfits,
                                 .census = census_,
-                                .emptied_leaves = emptied_leaves_};
+                                .emptied_leaves = emptied_leaves_,
+                                .ends_erasure = ends_erasure_};
     for (const LiveFile& file : draft.added) owner_.prepared_->bytes_written += file.object.bytes;
     for (const LiveFile& file : draft.removed) std::erase(owner_.context_.row.missing_files, file.object.key);
   }
@@ -587,6 +602,7 @@ class Maintainer::Pass {
   int filled_revision_ = 0;
   std::shared_ptr<const Census> census_;
   std::set<int> emptied_leaves_;
+  bool ends_erasure_ = false;
   iceberg::Table table_;
   bool repair_failed_ = false;
   std::string error_;  // the first error in this round of table maintenance
@@ -669,6 +685,7 @@ MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t comp
   std::set<int> emptied = prepared_->emptied_leaves;
   std::erase_if(emptied, [this](int id) { return context_.fields_with_values->contains(id); });
   if (!emptied.empty()) next = lake::without_leaves(next, emptied);
+  if (prepared_->ends_erasure) next = lake::with_former_names_purged(next);
 
   if (next != pointer.columns) {
     intent.columns = lake::encode_columns(next);

@@ -92,6 +92,7 @@ class Maintainer {
     Misfits misfits = {}, former_misfits = {};
     std::shared_ptr<const Census> census = {};  // if it changes the columns
     std::set<int> emptied_leaves = {};          // in which an erasure has left no value
+    bool ends_erasure = false;
   };
   bool table_current(const Committed& pointer) const;
   Task<void> run_pass(MaintenanceStart from);

@@ -1,5 +1,6 @@
 """An automatic column lacks no value that it could hold, as DuckDB and PyIceberg see it."""
 
+import base64
 import datetime
 import json
 import math
@@ -23,6 +24,19 @@ NOON = datetime.datetime(2026, 5, 2, 12, 40, tzinfo=datetime.UTC)
 @pytest.fixture
 def start(make_broker, bucket):
     return lambda **more: Table(make_broker(**bucket.settings("orders", **AUTOMATIC | more)).start())
+
+
+@pytest.fixture
+def start_held(start):
+    """Starts a table with maintenance, whose windows can wait for it."""
+
+    def start_table(**more) -> Table:
+        table = start(**MAINTENANCE, **more)
+        table.broker.post("/api/v1/configure", {"queue": "orders"})
+        table.ctl("queue", "configure", "orders", "--sink-hold", "default")
+        return table
+
+    return start_table
 
 
 def test_every_snapshot_has_the_sum_of_its_payloads(start, bucket):
@@ -151,6 +165,27 @@ def test_a_key_of_a_very_wide_stray_has_its_earlier_value_once_it_gets_a_column(
     assert table.sql("SELECT sum(m.k299) FROM orders") == [(12.5,)]
 
 
+@pytest.mark.full
+def test_a_map_holds_the_values_that_its_struct_has_left_out(start_held):
+    table = start_held()
+    table.commit(*[{"m": {"a": 1}}] * 200)
+    table.commit({"m": {"2024": 5.5}})
+    table.commit(*[{"m": {"2024": 1}}] * 10)
+    assert table.sql("SELECT sum(m['2024']) FROM orders") == [(15.5,)]
+    assert table.types() == {"m": {"*": "double"}}
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_first_window", [False, True])
+def test_a_very_wide_stray_keeps_no_frequent_field_from_its_column(start_held, is_first_window):
+    table = start_held()
+    if not is_first_window:
+        table.commit(*[{"m": {"a": 1}}] * 200)
+    table.commit({"m": {f"k{n}": 1 for n in range(300)}}, *[{"m": {"a": 1, "b": 2}}] * 200)
+    assert table.types() == {"m": {"a": "long", "b": "long"}}
+    assert table.sql("SELECT sum(m.b) FROM orders") == [(400,)]
+
+
 def test_a_missing_file_holds_up_no_fill_of_the_others(start, bucket):
     table = start()
     table.commit(*[{"m": {"a": 1}}] * 200)
@@ -181,6 +216,104 @@ def test_a_field_that_only_older_rows_have_gets_a_column_when_automatic_columns_
     table.ctl("lake", "columns", "orders", "--mode", "auto")
     table.commit({"total": 1})
     table.wait_rows([{"total": 7.5, "coupon": "a"}, {"total": 1}])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("older, newer", [("plain", "avro"), ("avro", "plain"), ("avro", "avro"), ("json", "json")])
+def test_a_late_column_is_widened_for_older_rows_before_it_is_shown(start_held, registry, bucket, older, newer):
+    def order(form: str, avro_type: str, total: float):
+        if form == "avro":
+            return registry.avro("orders", avro_record("Order", total=avro_type)).encode({"total": total})
+        if form == "json":
+            return registry.json_schema("orders", {"title": "Open", "type": "object"}).encode({"total": total})
+        return {"total": total}
+
+    table = start_held(**registry.settings, QUEEN_S3_COLUMNS="manual")
+    table.commit(order(older, "double", 7.5))
+    table.ctl("lake", "columns", "orders", "--mode", "auto")
+    table.commit(order(newer, "long", 42))
+
+    wait_until(table.types, lambda types: "total" in types, explain=table.broker.log_tail)
+    assert table.sql("SELECT sum(total) FROM orders") == [(49.5,)]
+    table.wait_rows([{"total": 7.5}, {"total": 42}])  # `_misfits` is cleared after the promotion
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+@pytest.mark.full
+def test_a_restored_column_is_widened_for_older_rows(start_held, registry):
+    table = start_held(**registry.settings)
+    avro = registry.avro("orders", avro_record("Order", id="long", total="long"))
+    table.commit(avro.encode({"id": 1, "total": 1}))
+    table.commit({"total": 4.5})
+    table.ctl("lake", "drop-column", "orders", "total")
+    wait_until(table.types, lambda types: "total" not in types)
+
+    # Without maintenance, so that the schema gives the type before a census can guess it.
+    table.restart(**registry.settings)
+    table.ctl("lake", "restore-column", "orders", "/total")
+    table.commit(avro.encode({"id": 2, "total": 2}))
+    table.restart(**MAINTENANCE, **registry.settings)
+
+    wait_until(table.types, lambda types: "total" in types, explain=table.broker.log_tail)
+    assert table.sql("SELECT sum(total) FROM orders") == [(7.5,)]
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("waits", [True, False])
+def test_more_columns_are_widened_than_can_have_a_successor_at_once(start, start_held, registry, waits):
+    names = [f"a{n}" for n in range(17)]
+    table = (start_held if waits else start)(**registry.settings)
+    avro = registry.avro("orders", avro_record("Order", **dict.fromkeys(names, "long")))
+    table.commit(avro.encode(dict.fromkeys(names, 42)))
+    table.commit(dict.fromkeys(names, 7.5))
+
+    if not waits:
+        table.restart(**MAINTENANCE, **registry.settings)
+        wait_until(table.types, lambda types: types.get("a16") == "decimal(28, 9)", explain=table.broker.log_tail)
+    assert table.sql(f"SELECT {', '.join(f'sum({name})' for name in names)} FROM orders") == [(49.5,) * 17]
+
+
+@pytest.mark.full
+def test_dates_and_times_share_a_column_whichever_has_a_schema(start_held, registry, bucket):
+    date, time = {"type": "int", "logicalType": "date"}, {"type": "long", "logicalType": "timestamp-millis"}
+    midnight = NOON.replace(hour=0, minute=0)
+    table = start_held(**registry.settings)
+    first = registry.avro("orders", avro_record("Order", due=date, paid=time, sent=date))
+    table.commit(first.encode({"due": NOON.date(), "paid": NOON, "sent": NOON.date()}))
+    table.commit({"due": "2026-05-02T12:40:00Z", "paid": "2026-05-02"})
+    table.commit(registry.avro("others", avro_record("Order", sent=time)).encode({"sent": NOON}))
+
+    table.wait_rows(
+        [{"due": midnight, "paid": NOON, "sent": midnight}, {"due": NOON, "paid": midnight}, {"sent": NOON}]
+    )
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+@pytest.mark.full
+def test_a_guessed_double_holds_a_decoded_nan_but_no_text(start, registry, bucket):
+    table = start(**registry.settings)
+    table.commit({"ratio": 1.5})
+    table.commit(registry.avro("orders", avro_record("Order", ratio="double")).encode({"ratio": math.nan}))
+    table.commit({"ratio": "NaN"})
+
+    found = table.sql('SELECT isnan(ratio), ratio__text FROM orders ORDER BY "offset"')
+    assert found == [(False, None), (True, None), (None, "NaN")]
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("fields", ["int64 net = 1; int64 amount = 2;", "int64 amount = 2; int64 net = 1;"])
+def test_one_protobuf_version_can_rename_a_field_and_reuse_its_name(start, registry, fields):
+    def order(subject: str, body: str, **values: int) -> bytes:
+        codec = registry.protobuf(subject, {"order.proto": f'syntax = "proto3"; message Order {{ {body} }}'}, "Order")
+        return codec.encode(codec.message(**values))
+
+    table = start(**registry.settings)
+    first = order("first", "int64 amount = 1;", amount=1)
+    table.commit(first)
+    table.commit(order("second", fields, net=3, amount=30))
+    table.commit(first)
+    table.assert_rows([{"net": 1}, {"net": 3, "amount": 30}, {"net": 1}])
 
 
 def renamed(name: str, former: str, **more: str) -> dict:
@@ -343,6 +476,40 @@ def test_an_erased_name_leaves_the_footers_and_manifests_of_other_files_also_in_
     table.commit({"consent": {"newsletter": True}}, partition="cust-8")
     table.ctl("lake", "columns", "orders", "--mode", "manual")
     table.commit({"consent": {"newsletter": False}}, partition="cust-8")
+
+    erase(table.broker, "cust-7")
+    wait_erasure(table.broker, "cust-7")
+    assert table.types() == {"consent": {"newsletter": "boolean"}}
+    wait_until(lambda: objects_with(bucket, b"lovelace"), lambda keys: keys == [], interval=0.3)
+
+
+@pytest.mark.full
+def test_an_erased_name_leaves_other_files_after_its_struct_has_become_a_map(start, bucket):
+    def large(consent: dict) -> dict:
+        """A payload whose file is too large to be merged with that of the erased rows."""
+        return {"consent": consent, "padding": base64.b64encode(random.randbytes(900_000)).decode()}
+
+    table = start(**MAINTAINED, QUEEN_S3_TARGET_MB="1")
+    table.commit(large({"ada.lovelace": True}), partition="cust-7")
+    for _ in range(2):
+        table.commit(large({"newsletter": True}), partition="cust-8")
+    table.commit(*[{"consent": {f"user{n}": True}} for n in range(40)], partition="cust-9")
+    wait_until(table.types, lambda types: types.get("consent") == {"*": "boolean"})
+
+    erase(table.broker, "cust-7")
+    wait_erasure(table.broker, "cust-7")
+    wait_until(lambda: objects_with(bucket, b"lovelace"), lambda keys: keys == [], interval=0.3)
+
+
+@pytest.mark.full
+def test_an_erasure_drops_a_name_whose_rows_have_expired(start, bucket):
+    table = start(**MAINTAINED)
+    table.commit({"consent": {"ada.lovelace": True}}, partition="cust-7")
+    table.ctl("lake", "retention", "orders", "1s")
+    wait_until(table.status, lambda queue: queue["contents"]["rows"] == 0)
+    table.ctl("lake", "retention", "orders", "0")
+    table.pushed = 0
+    table.commit({"consent": {"newsletter": True}}, partition="cust-8")
 
     erase(table.broker, "cust-7")
     wait_erasure(table.broker, "cust-7")

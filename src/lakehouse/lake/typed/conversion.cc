@@ -59,17 +59,6 @@ Cell to_floating(const JsonValue& value) {
   return parsed.ec == std::errc{} && std::isfinite(number) ? Cell(number) : Cell();
 }
 
-// JSON has no number for these, so decoders and PostgreSQL write them as strings.
-Cell to_non_finite(BytesView text, ColumnType type) {
-  if (type != ColumnType::float32 && type != ColumnType::float64) return {};
-  if (text != "Infinity" && text != "-Infinity" && text != "NaN") return {};
-
-  using Limits = std::numeric_limits<float>;
-  const float value =
-      text == "NaN" ? Limits::quiet_NaN() : (text.front() == '-' ? -1.0F : 1.0F) * Limits::infinity();
-  return type == ColumnType::float32 ? Cell(value) : Cell(double{value});
-}
-
 Cell to_text(const JsonValue& value, std::size_t bytes_max, StringArena& arena) {
   if (value.kind == JsonKind::number || value.kind == JsonKind::boolean)
     return value.text.size() <= bytes_max ? Cell(value.text) : Cell();
@@ -108,13 +97,16 @@ std::optional<Int128> text_micros(BytesView text, ColumnType type) {
   return parse_iso_micros(text);
 }
 
-Cell to_time(const JsonValue& value, const Column& column, StringArena& arena) {
+Cell to_time(const JsonValue& value, const Column& column, StringArena& arena, TreeRules rules) {
   std::optional<Int128> us;
   if (const auto number = column.unit != EpochUnit::none ? number_of(value) : std::nullopt) {
     us = epoch_micros(*number, column.unit);
   } else if (const auto text = text_of(value, kStringValueBytesMax, arena)) {
-    // A guessed `timestamp` holds a day as its start in UTC.
-    const bool is_day = text->size() == kDateBytes && column.has_type_from(TypeSource::values);
+    // An automatic `timestamp` holds a day as its start in UTC.
+    const bool takes_days = column.has_type_from(TypeSource::values) ||
+                            (column.has_type_from(TypeSource::schema) &&
+                             column.type == ColumnType::timestamp && rules != TreeRules::v1);
+    const bool is_day = text->size() == kDateBytes && takes_days;
     us = text_micros(*text, is_day ? ColumnType::date : column.type);
   }
 
@@ -266,6 +258,24 @@ ValueKinds kinds_held_by(const Column& column) {
   }
 }
 
+std::optional<ColumnType> number_type(ValueKinds kinds) {
+  if (kinds.within(ValueKinds::of({ValueKind::small_integer, ValueKind::long_integer})))
+    return ColumnType::int64;
+  for (const ColumnType type : {ColumnType::float64, ColumnType::int64, ColumnType::decimal})
+    if (kinds.within(kinds_held_by({.name = "", .pointer = "", .type = type}))) return type;
+  return std::nullopt;
+}
+
+Cell to_non_finite(BytesView text, ColumnType type) {
+  if (type != ColumnType::float32 && type != ColumnType::float64) return {};
+  if (text != "Infinity" && text != "-Infinity" && text != "NaN") return {};
+
+  using Limits = std::numeric_limits<float>;
+  const float value =
+      text == "NaN" ? Limits::quiet_NaN() : (text.front() == '-' ? -1.0F : 1.0F) * Limits::infinity();
+  return type == ColumnType::float32 ? Cell(value) : Cell(double{value});
+}
+
 [[gnu::flatten]] Cell convert(const JsonValue& value, const Column& column, StringArena& arena,
                               TreeRules rules) {
   if (value.kind == JsonKind::string && rules != TreeRules::v1 && !column.has_type_from(TypeSource::values))
@@ -292,7 +302,7 @@ ValueKinds kinds_held_by(const Column& column) {
     case ColumnType::date:
     case ColumnType::timestamp:
     case ColumnType::timestamp_ntz:
-      return to_time(value, column, arena);
+      return to_time(value, column, arena, rules);
     default:
       return value.text;
   }

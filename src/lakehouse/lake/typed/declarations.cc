@@ -216,6 +216,7 @@ Result<Columns> declare_columns(const Columns& current, const Declarations& decl
   apply_overrides(next);
   replace_instead_of_renaming(next, current);
   if (is_same_tree(next, current)) return current;
+  note_former_names(next, current);
   if (auto valid = validate_columns(next); !valid) return std::move(valid).error();
   return next;
 }

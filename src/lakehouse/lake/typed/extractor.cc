@@ -245,6 +245,13 @@ bool Extractor::has_base64() {
   return *part_->has_base64;
 }
 
+// A guessed `double` takes no string, but this one was a number until it was decoded.
+Cell Extractor::decoded_non_finite(const Column& column, const JsonValue& value) {
+  if (value.kind != JsonKind::string || columns_.rules == TreeRules::v1) return {};
+  const Cell cell = to_non_finite(value.unquoted(), column.type);
+  return !is_null(cell) && has_base64() ? cell : Cell();
+}
+
 void Extractor::name_misfit(std::string_view path) {
   if (misfit_paths_.empty() || misfit_paths_.back() != path) misfit_paths_.push_back(path);
 }
@@ -304,7 +311,8 @@ void Extractor::emit(Node& node, const JsonValue& value, std::int16_t repetition
   if (node.column->is_leaf()) {
     const bool is_plain_text = type == ColumnType::binary && node.column->inferred &&
                                node.column->inferred->needs_schema && !has_base64();
-    const Cell cell = is_plain_text ? Cell() : convert(value, *node.column, arena_, columns_.rules);
+    Cell cell = is_plain_text ? Cell() : convert(value, *node.column, arena_, columns_.rules);
+    if (is_null(cell)) cell = decoded_non_finite(*node.column, value);
     if (!is_null(cell))
       return row_->push_back(
           {.leaf = node.first_leaf, .definition = node.definition, .repetition = repetition, .value = cell});

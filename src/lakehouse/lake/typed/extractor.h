@@ -119,6 +119,7 @@ class Extractor {
   JsonValue value_of(const Node& parent, std::size_t field);
   bool owns_key(const Node& parent, const Node& node, std::string_view pointer) const;
   bool has_base64();
+  Cell decoded_non_finite(const Column& column, const JsonValue& value);
   void name_misfit(std::string_view path);
   void report_unplaced(std::string_view path);
   bool has_other_values(const Node& node) const;

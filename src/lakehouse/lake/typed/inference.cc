@@ -16,8 +16,6 @@
 namespace queen::lake {
 namespace {
 
-constexpr ValueKinds kNumbers = ValueKinds::of({ValueKind::small_integer, ValueKind::long_integer,
-                                                ValueKind::big_integer, ValueKind::whole, ValueKind::real});
 // The share of the values that a column's type must hold: a new one, and a successor.
 constexpr std::uint64_t kMostPercent = 90, kAllPercent = 100;
 
@@ -30,15 +28,6 @@ Column column_of_type(ColumnType type) {
 
 ValueKinds kinds_held_by(ColumnType type) {
   return kinds_held_by(column_of_type(type));
-}
-
-// Returns the first numeric type that holds all of `kinds` exactly. A writer of `1.0` means a double.
-std::optional<ColumnType> number_type(ValueKinds kinds) {
-  if (kinds.within(ValueKinds::of({ValueKind::small_integer, ValueKind::long_integer})))
-    return ColumnType::int64;
-  for (const ColumnType type : {ColumnType::float64, ColumnType::int64, ColumnType::decimal})
-    if (kinds.within(kinds_held_by(type))) return type;
-  return std::nullopt;
 }
 
 // Returns the type for the values at a path that has no column yet: one that holds `percent` of them.
@@ -160,29 +149,55 @@ class Growth {
   void run() { grow_fields(tree_, survey_.root(), Place()); }
 
  private:
+  // Which keys without a column may get one. An ordinary object has at most kOrdinaryKeysMax keys.
+  enum class NewFields : std::uint8_t { none, of_ordinary_objects, all };
+
+  static bool admits(NewFields new_fields, const Shape& member) {
+    return new_fields == NewFields::all ||
+           (new_fields == NewFields::of_ordinary_objects && member.narrowest <= kOrdinaryKeysMax);
+  }
+
+  // A guessed struct that must stay one does not take all the leaves of the table. But neither do the keys of
+  // a very wide stray keep out those of the other objects.
+  static NewFields new_fields_for(std::span<const Column> fields, const Shape& shape) {
+    for (const NewFields new_fields : {NewFields::all, NewFields::of_ordinary_objects}) {
+      std::set<std::string> pointers;
+      for (const Column& field : fields) pointers.insert(field.pointer);
+      for (const auto& [key, member] : shape.members)
+        if (member.has_scalar() && admits(new_fields, member)) pointers.insert(pointer_to(key));
+
+      const bool has_more = shape.further_members && admits(new_fields, *shape.further_members);
+      if (pointers.size() + (has_more ? 1 : 0) <= kStructKeysMax) return new_fields;
+    }
+    return NewFields::none;
+  }
+
   // `place` is that of the struct.
-  enum class NewFields : bool { no, yes };
   void grow_fields(std::vector<Column>& fields, const Shape& shape, const Place& place,
-                   NewFields new_fields = NewFields::yes) {
+                   NewFields new_fields = NewFields::all) {
     std::vector<std::pair<std::size_t, const std::string*>> keys;
     keys.reserve(shape.members.size());
     for (const auto& [key, member] : shape.members) keys.emplace_back(member.position, &key);
     std::ranges::stable_sort(keys, {}, &decltype(keys)::value_type::first);
 
     const ChainsByPointer chains = chains_by_pointer(fields);
+    std::size_t added = 0;
     for (const auto& [position, key] : keys) {
       const Shape& member = shape.members.at(*key);
       const std::string pointer = pointer_to(*key);
       const bool is_frequent = repairing_ || member.count() >= values_min_;
       const bool is_stray = place.may_be_map && shape.has_keys_of_data && member.key_is_data;
+      const bool has_room = place.depth == 0 || repairing_ || added < kStructKeysMax;
       const std::size_t end = fields.size();
       if (const auto known = chains.find(pointer); known != chains.end()) {
         grow_field(fields, known->second, member, place.field(pointer));
         note_values(fields, known->second, member, place);
-      } else if (new_fields == NewFields::yes && is_frequent && !is_stray &&
+      } else if (admits(new_fields, member) && has_room && is_frequent && !is_stray &&
                  pointer.size() <= kPointerBytesMax) {
         add_field(fields, *key, make_column(member, place.field(pointer)), place.depth == 0);
-        if (fields.size() > end) note_values(fields, end, member, place);
+        if (fields.size() == end) continue;
+        note_values(fields, end, member, place);
+        ++added;
       }
     }
   }
@@ -273,13 +288,8 @@ class Growth {
         has_only_guessed_types(column))
       return Repair{&column, ColumnType::map};
 
-    // A struct that must stay one does not take all the leaves of the table.
-    std::set<std::string> pointers;
-    for (const Column& field : column.fields) pointers.insert(field.pointer);
-    for (const auto& [key, member] : shape.members)
-      if (member.has_scalar()) pointers.insert(pointer_to(key));
-    const std::size_t keys = pointers.size() + (shape.further_members ? 1 : 0);
-    grow_fields(column.fields, shape, place, NewFields{!is_guess || keys <= kStructKeysMax});
+    grow_fields(column.fields, shape, place,
+                is_guess ? new_fields_for(column.fields, shape) : NewFields::all);
     return std::nullopt;
   }
 
@@ -297,7 +307,14 @@ class Growth {
     column.inferred = {.held = shape.kinds() & kinds_held_by(column)};
 
     if (column.type == ColumnType::structure) {
-      grow_fields(column.fields, shape, {place.path, place.depth, !named_objects_.contains(place.path)});
+      const bool may_be_map = !named_objects_.contains(place.path);
+      const auto is_ordinary = [](const auto& member) {
+        return member.second.has_scalar() && admits(NewFields::of_ordinary_objects, member.second);
+      };
+      const bool has_wide_strays = may_be_map && !repairing_ && shape.further_members &&
+                                   std::ranges::any_of(shape.members, is_ordinary);
+      grow_fields(column.fields, shape, {place.path, place.depth, may_be_map},
+                  has_wide_strays ? NewFields::of_ordinary_objects : NewFields::all);
     } else if (!column.is_leaf()) {
       set_contents(column, make_column(contents_of(shape, column.type), place.contents()));
     }
@@ -437,6 +454,7 @@ Columns with_frequent_fields(const Columns& tree, const Survey& survey, std::uin
     Columns next = grown;
     remove_leaves(next, ids);
     note_omitted_keys(next, survey);
+    note_former_names(next, tree);
     next.fill_before = next.revision;  // so that `_misfits` tells where a column has gone
     if (validate_columns(next)) return next;
     if (evicted >= rare.size()) return tree;
@@ -454,6 +472,11 @@ Columns infer_columns(const Columns& current, const Survey& survey) {
       refill_misfits(start);
       omit_any_key(start);  // the first rules did not record them
       start.omitted_keys = OmittedKeys::any;
+
+      // Nor did they record which names have left. If any has, so has its id.
+      int columns = 0;
+      each_column(current, [&columns](const Column&) { ++columns; });
+      if (current.last_id - kFieldIdMax > columns) start.former_names_before = start.revision;
     }
   }
   const bool has_types = survey.announcement() || !survey.schemas().empty();

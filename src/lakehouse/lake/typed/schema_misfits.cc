@@ -1,8 +1,8 @@
 #include "lake/schema_misfits.h"
 
 #include <algorithm>
-#include <map>
 
+#include "lake/successors.h"
 #include "lake/typed/conversion.h"
 #include "lake/typed/tree_edits.h"
 #include "lake/writer_schema.h"
@@ -14,6 +14,7 @@ namespace {
 bool may_refuse(const Column& column, const Column& described) {
   if (column.type == ColumnType::json || column.has_type_from(TypeSource::declaration)) return false;
   if (column.type == ColumnType::string) return described.type >= ColumnType::json;
+  if (column.type == ColumnType::timestamp && described.type == ColumnType::date) return false;
   if (!can_promote(described, column)) return true;
   return &innermost(column) != &column && may_refuse(column.fields.back(), described.fields.back());
 }
@@ -53,58 +54,124 @@ std::optional<Column> type_with_room(const Column& leaf, const JsonValue& number
   return std::nullopt;
 }
 
-// What a trial conversion has found, by field id.
-struct Trial {
-  std::set<int> with_misfits;
-  std::map<int, Column> wider_types;
+// Like type_with_room(), for any value.
+std::optional<Column> type_for_misfit(const Column& leaf, const JsonValue& value) {
+  if (value.kind == JsonKind::number) return type_with_room(leaf, value);
+  const bool is_time =
+      leaf.type == ColumnType::date && holds_value(schema_leaf(ColumnType::timestamp), value);
+  return is_time ? std::optional(schema_leaf(ColumnType::timestamp)) : std::nullopt;
+}
 
-  Trial(const Columns& tree, TrialConversion convert_window) {
-    Extractor extractor(tree);
-    extractor.observe_misfits([this](const Column& column, const JsonValue& value) { add(column, value); });
-    convert_window(extractor);
-  }
+// Returns the type that inference would give a guessed leaf with these misfits. A `double` stays: it may hold
+// decoded fractions, of which `held` knows nothing.
+std::optional<ColumnType> wider_guess(const Column& leaf, ValueKinds misfits) {
+  using enum ColumnType;
+  if (leaf.type == date && misfits.has(ValueKind::instant)) return timestamp;
+  const ValueKinds numbers = misfits & kNumbers;
+  if (leaf.type != int64 || numbers.within(kinds_held_by(leaf))) return std::nullopt;
+  return number_type(leaf.inferred->held | numbers);
+}
 
-  void add(const Column& column, const JsonValue& value) {
-    with_misfits.insert(column.id);
-    if (value.kind != JsonKind::number || !column.has_type_from(TypeSource::schema)) return;
-
-    const auto known = wider_types.find(column.id);
-    if (known != wider_types.end() && holds_value(known->second, value)) return;
-    if (auto type = type_with_room(known != wider_types.end() ? known->second : column, value))
-      wider_types.insert_or_assign(column.id, *std::move(type));
-  }
-};
-
-void widen_fields(Columns& tree, std::vector<Column>& siblings, const std::map<int, Column>& types) {
+void widen_fields(Columns& tree, std::vector<Column>& siblings, const Trial& trial,
+                  std::size_t& successors_left) {
   for (std::size_t first = 0, end = siblings.size(); first < end; ++first) {
     if (siblings[first].replaces != 0) continue;
     Column& last = siblings[chain_end(siblings, first)];
     Column& leaf = innermost(last);
-    widen_fields(tree, leaf.fields, types);
-    const auto type = types.find(leaf.id);
-    if (type == types.end()) continue;
+    widen_fields(tree, leaf.fields, trial, successors_left);
+    const auto wider_leaf = trial.widened(leaf);
+    if (!wider_leaf) continue;
 
     Column wider = last;
-    Column& wider_leaf = innermost(wider);
-    wider_leaf.type = type->second.type;
-    wider_leaf.precision = type->second.precision;
-    wider_leaf.scale = type->second.scale;
+    innermost(wider) = *wider_leaf;
 
     // Iceberg would read a `float` as a `double` too, but then 1.1 reads as 1.100000023841858.
-    const bool keeps_id = can_promote(leaf, wider_leaf) && leaf.type != ColumnType::float32;
+    const bool keeps_id = can_promote(leaf, *wider_leaf) && leaf.type != ColumnType::float32;
     const bool is_unwritten = last.since == tree.revision;
     if (keeps_id && !is_unwritten) refill_misfits(tree);
     if (keeps_id || is_unwritten) {
       if (!keeps_id) give_new_ids(wider, tree);
       last = std::move(wider);
-    } else {
+    } else if (successors_left > 0) {
+      --successors_left;
       give_new_ids(wider, tree);
       add_successor(siblings, first, std::move(wider), &siblings == &tree);
     }
   }
 }
 
+// Widens as many columns of `tree`, which follows `current`, as it has room for. Returns whether there are
+// any.
+bool widen_what_fits(Columns& tree, const Columns& current, const Trial& trial) {
+  for (std::size_t successors = room_for_successors(tree);; successors /= 2) {
+    Columns wider = tree;
+    std::size_t successors_left = successors;
+    widen_fields(wider, wider, trial, successors_left);
+    if (is_same_tree(wider, tree)) return false;
+
+    replace_instead_of_renaming(wider, current);
+    if (fits_once_promoted(wider)) {
+      tree = std::move(wider);
+      return true;
+    }
+    if (successors == 0) return false;
+  }
+}
+
+void add_text_siblings_if_they_fit(Columns& tree, const Trial& trial) {
+  Columns with_text = tree;
+  add_text_siblings(with_text, with_text, [&trial](const Column& one) { return trial.has_misfits(one); });
+  if (fits_once_promoted(with_text)) tree = std::move(with_text);
+}
+
+Trial trial_of(const Columns& tree, TrialConversion convert_window) {
+  Trial trial;
+  Extractor extractor(tree);
+  trial.observe(extractor);
+  convert_window(extractor);
+  return trial;
+}
+
 }  // namespace
+
+void Trial::observe(Extractor& extractor) {
+  extractor.observe_misfits([this](const Column& column, const JsonValue& value) { add(column, value); });
+}
+
+void Trial::add(const Column& column, const JsonValue& value) {
+  ValueKinds& kinds = misfit_kinds_[column.id];
+  kinds = kinds | ValueKinds::of({kind_of(value, TreeRules::v2)});
+  if (!column.has_type_from(TypeSource::schema)) return;
+
+  const auto known = widenings_.find(column.id);
+  if (known != widenings_.end() && holds_value(known->second.type, value)) return;
+  if (auto type = type_for_misfit(known != widenings_.end() ? known->second.type : column, value))
+    widenings_.insert_or_assign(column.id, Widening{type_name(column), *std::move(type)});
+}
+
+std::optional<Column> Trial::widened(const Column& leaf) const {
+  if (!has_misfits(leaf)) return std::nullopt;
+  Column wider = leaf;
+
+  if (leaf.has_type_from(TypeSource::values)) {
+    const ValueKinds misfits = misfit_kinds_.at(leaf.id);
+    const auto type = wider_guess(leaf, misfits);
+    if (!type) return std::nullopt;
+    wider.type = *type;
+    wider.precision = *type == ColumnType::decimal ? kDecimalDigitsMax : 0;
+    wider.inferred->held = leaf.inferred->held | (misfits & kinds_held_by(wider));
+    return wider;
+  }
+
+  const auto known = widenings_.find(leaf.id);
+  if (known == widenings_.end() || !leaf.has_type_from(TypeSource::schema) ||
+      known->second.tried != type_name(leaf))
+    return std::nullopt;
+  wider.type = known->second.type.type;
+  wider.precision = known->second.type.precision;
+  wider.scale = known->second.type.scale;
+  return wider;
+}
 
 Columns with_room_for_misfits(const Columns& current, const Columns& inferred, const Survey& survey,
                               TrialConversion convert_window) {
@@ -117,22 +184,21 @@ Columns with_room_for_misfits(const Columns& current, const Columns& inferred, c
     return inferred;
 
   Columns next = is_changed ? inferred : next_tree(inferred);
-  Trial trial(next, convert_window);
-  if (!trial.wider_types.empty()) {
-    Columns wider = next;
-    widen_fields(wider, wider, trial.wider_types);
-    replace_instead_of_renaming(wider, current);
-    if (fits_once_promoted(wider)) {
-      next = std::move(wider);
-      trial = Trial(next, convert_window);
-    }
-  }
-
-  Columns with_text = next;
-  add_text_siblings(with_text, with_text,
-                    [&trial](const Column& one) { return trial.with_misfits.contains(one.id); });
-  if (fits_once_promoted(with_text)) next = std::move(with_text);
+  Trial trial = trial_of(next, convert_window);
+  if (widen_what_fits(next, current, trial)) trial = trial_of(next, convert_window);
+  add_text_siblings_if_they_fit(next, trial);
   return is_same_tree(next, inferred) ? inferred : next;
+}
+
+Columns with_room_for_older_rows(const Columns& current, const Trial& trial) {
+  if (!current.automatic || current.rules == TreeRules::v1) return current;
+  Columns next = next_tree(current);
+  if (widen_what_fits(next, current, trial)) {
+    hide_replaced_columns(next, current.revision);
+  } else {
+    add_text_siblings_if_they_fit(next, trial);
+  }
+  return !is_same_tree(next, current) && validate_columns(next) ? next : current;
 }
 
 }  // namespace queen::lake

@@ -36,8 +36,12 @@ Columns with_text_siblings(const Columns& current, MisfitsOf stored) {
 Columns promote_successors(const Columns& current, FunctionRef<bool(const Column& successor)> is_filled) {
   Columns next = next_tree(current);
   const bool promoted = promote_in(next, is_filled);
-  if (!show_filled_columns(next, is_filled) && !promoted) return current;
+  const bool may_show = !promoted || room_for_successors(current) > 0;
+  const bool shown = may_show && show_filled_columns(next, is_filled);
+  if (!shown && !promoted) return current;
+
   remove_idle_text_siblings(next);
+  note_former_names(next, current);
   return validate_columns(next) ? next : current;
 }
 
@@ -45,6 +49,20 @@ bool has_successors(const Columns& tree) {
   bool found = false;
   each_column(tree, [&found](const Column& column) { found = found || column.replaces != 0; });
   return found;
+}
+
+std::size_t room_for_successors(const Columns& tree) {
+  std::size_t waiting = 0;
+  each_column(tree, [&waiting](const Column& column) { waiting += column.replaces != 0 ? 1 : 0; });
+  return kSuccessorsMax - std::min(waiting, kSuccessorsMax);
+}
+
+int newest_successor_since(const Columns& tree) {
+  int since = 0;
+  each_column(tree, [&since](const Column& column) {
+    if (column.replaces != 0) since = std::max(since, column.since);
+  });
+  return since;
 }
 
 bool has_unfilled_columns(const Columns& tree) {
@@ -86,6 +104,13 @@ Columns without_leaves(const Columns& current, const std::set<int>& ids) {
   if (is_same_tree(next, current)) return current;
   next.purge_before = next.revision;
   return next;
+}
+
+Columns with_former_names_purged(const Columns& current) {
+  if (current.former_names_before <= current.purge_before) return current;
+  Columns next = next_tree(current);
+  next.purge_before = next.former_names_before;
+  return validate_columns(next) ? next : current;
 }
 
 bool mark_lacking_columns(std::vector<Column>& siblings, MisfitsOf in_window, MisfitsOf stored) {

@@ -15,6 +15,8 @@ namespace {
 constexpr std::size_t kPathsMax = 65'536;
 // The payload itself cannot be a map. If it has too many keys, the most frequent get the columns.
 constexpr std::size_t kRootKeysMax = 8'192;
+// The first keys of an object have this much room once a wide one may have taken all of kStructKeysMax.
+constexpr std::size_t kKeysAfterStraysMax = 4 * kStructKeysMax;
 constexpr std::size_t kSchemasMax = 256, kSchemaColumnsMax = 65'536;
 
 void merge_part(std::unique_ptr<Shape>& part, const std::unique_ptr<Shape>& other) {
@@ -75,6 +77,7 @@ void Shape::merge(const Shape& other) {
   std::ranges::transform(counts, other.counts, counts.begin(), std::plus());
   narrowest = std::min(narrowest, other.narrowest);
   has_keys_of_data = has_keys_of_data || other.has_keys_of_data;
+  has_wide_objects = has_wide_objects || other.has_wide_objects;
   odd_rows += other.odd_rows;
   position = std::min(position, other.position);
 
@@ -172,6 +175,10 @@ bool Survey::add_value(JsonScanner& scanner, Shape& shape, int depth) {
 
 void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
   const std::size_t keys_max = depth == 0 ? kRootKeysMax : kStructKeysMax;
+  const bool is_map_already = shape.column != nullptr && shape.column->type == ColumnType::map;
+  const std::size_t first_keys_max =
+      depth > 0 && shape.has_wide_objects && !is_map_already ? kKeysAfterStraysMax : keys_max;
+
   StringArena unescaped;
   const std::size_t first_open = open_members_.size();
   std::size_t position = 0, keys_of_data = 0;
@@ -179,7 +186,8 @@ void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
   scanner.enter_object();
   for (JsonValue key; scanner.next_field(key); ++position) {
     const auto text = key.escaped ? view_of(key, unescaped) : key.unquoted();
-    Shape* member = text ? member_of(shape, *text, keys_max) : nullptr;
+    Shape* member =
+        text ? member_of(shape, *text, position < kOrdinaryKeysMax ? first_keys_max : keys_max) : nullptr;
     if (member == nullptr) {
       skip_value(scanner);
       continue;
@@ -196,6 +204,7 @@ void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
     member->narrowest = std::min(member->narrowest, position);
   open_members_.resize(first_open);
   if (2 * keys_of_data > position) shape.has_keys_of_data = true;
+  if (position > kOrdinaryKeysMax) shape.has_wide_objects = true;
   const bool is_odd = 2 * keys_of_data > position || has_long_key || position > kOrdinaryKeysMax;
   if (is_odd && std::exchange(shape.last_odd_row, rows_) != rows_) ++shape.odd_rows;
 }

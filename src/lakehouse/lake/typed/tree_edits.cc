@@ -218,6 +218,16 @@ void refill_misfits(Columns& tree) {
   if (tree.rules != TreeRules::v1) tree.refill_before = tree.revision;
 }
 
+void note_former_names(Columns& tree, const Columns& former) {
+  if (tree.rules == TreeRules::v1) return;
+  std::set<std::string> present;
+  for (ColumnPath& path : paths_of(tree)) present.insert(std::move(path.pointer));
+
+  for (const ColumnPath& path : paths_of(former))
+    if (path.column->has_type_from(TypeSource::values) && !present.contains(path.pointer))
+      tree.former_names_before = tree.revision;
+}
+
 void give_new_ids(Column& column, Columns& tree) {
   column.id = ++tree.last_id;
   column.lacks_values = false;
@@ -358,7 +368,8 @@ void apply_overrides(Columns& tree) {
 bool is_same_tree(const Columns& one, const Columns& other) {
   const auto settings = [](const Columns& tree) {
     return std::tie(tree.automatic, tree.fill_before, tree.refill_before, tree.purge_before,
-                    tree.omitted_keys, tree.rules, tree.released, tree.logical_types, tree.overrides);
+                    tree.former_names_before, tree.omitted_keys, tree.rules, tree.released,
+                    tree.logical_types, tree.overrides);
   };
   return std::ranges::equal(one, other) && settings(one) == settings(other);
 }

@@ -64,6 +64,9 @@ void remove_idle_text_siblings(std::vector<Column>& siblings);
 // Notes that values may fit now which were misfits when older objects were written.
 void refill_misfits(Columns& tree);
 
+// Sets Columns::former_names_before if `tree` lacks a guessed field of `former`.
+void note_former_names(Columns& tree, const Columns& former);
+
 // Gives `column` and its fields new ids, as columns that begin with the revision of `tree`.
 void give_new_ids(Column& column, Columns& tree);
 // Appends `successor`, which has its ids, to the chain that begins with `siblings[first]`.

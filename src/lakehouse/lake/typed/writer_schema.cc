@@ -76,8 +76,9 @@ class SchemaAdoption {
   void adopt_fields(std::vector<Column>& fields, std::span<const Column> wanted, int depth) {
     Pointers own;
     for (const Column& field : wanted) own.insert(field.pointer);
-    ChainsByPointer chains = chains_by_pointer(fields);
     const ChainsByTag tags = chains_by_tag(fields);
+    rename_fields_with_reused_keys(fields, wanted, tags, own, depth);
+    ChainsByPointer chains = chains_by_pointer(fields);
 
     for (const Column& field : wanted) {
       if (field.pointer.size() > kPointerBytesMax) continue;
@@ -228,6 +229,27 @@ class SchemaAdoption {
     return std::nullopt;
   }
 
+  // One version of a schema can rename a field and give its key to a new one, which only their tags show.
+  // Once the column is renamed, find_by_pointer() hands the key over as if that had taken two versions.
+  void rename_fields_with_reused_keys(std::vector<Column>& fields, std::span<const Column> wanted,
+                                      const ChainsByTag& tags, const Pointers& own, int depth) const {
+    if (tree_.rules == TreeRules::v1) return;
+    for (const Column& field : wanted) {
+      const auto tagged = tags.find(field.inferred->tag);
+      if (tagged == tags.end() || fields[tagged->second].pointer == field.pointer) continue;
+
+      const auto taker = std::ranges::find(wanted, fields[tagged->second].pointer, &Column::pointer);
+      if (taker == wanted.end() || taker->inferred->tag.empty() || tags.contains(taker->inferred->tag))
+        continue;
+      if (field.pointer.size() > kPointerBytesMax || chains_by_pointer(fields).contains(field.pointer))
+        continue;
+
+      Pointers others = own;
+      others.erase(taker->pointer);
+      rename_former_field(fields, {tagged->second}, field, others, depth);
+    }
+  }
+
   static bool add_alias(std::vector<Column>& fields, std::size_t first, const std::string& alias) {
     const auto& inferred = fields[first].inferred;
     if (!inferred || inferred->aliases.size() == kAliasesMax || alias.size() > kPointerBytesMax) return false;
@@ -285,6 +307,8 @@ class SchemaAdoption {
 
   std::optional<Column> adopt_leaf(Column& have, const Column& wanted) {
     auto type = common_type(have, wanted);
+    if (have.type == ColumnType::date && wanted.type == ColumnType::timestamp && tree_.rules != TreeRules::v1)
+      type = schema_leaf(ColumnType::timestamp);
     // The JSON of other types has strings too, such as "1234" for a decimal, which would pass for base64.
     if (!type && have.inferred->needs_schema)
       type = schema_leaf(wanted.type == ColumnType::json ? ColumnType::json : ColumnType::string);
