@@ -212,6 +212,11 @@ class Party:
         names["partitionUuid"] = ok(self.partition)["id"]
         names["cursor"] = ok(f"{self.queue}/search?pointer=&limit=1&partition={names['partition']}")["next"]
 
+    def has_been_maintained(self) -> bool:
+        [row] = [row for row in self.admin.ok("lake")["queues"] if row["name"] == self.names["queue"]]
+        is_recorded = self.admin.ok(f"{self.partition}/erasure")["lake"]["state"] != "pending"
+        return is_recorded and (row.get("maintenance") or {}).get("running") is False
+
     def remove(self) -> None:
         whole_queue = "queue" not in self.layout.shared
         self.admin.call(f"{self.partition}/resume", {})
@@ -326,6 +331,8 @@ class Twins:
         for party in parties:
             wait_until(lambda: party.admin.call(f"{TABLES}/{party.names['queue']}").succeeded, interval=0.1)
             wait_until(lambda: party.names["queue"] in party.admin.ok("analytics/queue-ops")["queues"], interval=0.1)
+            # Columns that the first pass of maintenance finds would get a window of their own.
+            wait_until(party.has_been_maintained, interval=0.1)
             party.admin.ok(f"lake/queues/{party.names['queue']}/columns", {"columns": NEEDED["columns"][:1]}, "PUT")
 
     def operations(self, thorough: bool) -> list[Operation]:
