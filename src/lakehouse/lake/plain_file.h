@@ -16,9 +16,10 @@
 #include "base/result.h"
 #include "lake/record_writer.h"
 #include "lake/statistics.h"
-#include "lake/typed/cell.h"
 
 namespace queen::lake {
+
+struct LeafCell;
 
 struct PlainSchema {
   std::vector<Column> columns;  // with their field ids

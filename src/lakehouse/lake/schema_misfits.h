@@ -23,10 +23,12 @@
 #include <string>
 
 #include "base/function_ref.h"
+#include "json/reader.h"
 #include "lake/survey.h"
-#include "lake/typed/extractor.h"
 
 namespace queen::lake {
+
+class Extractor;
 
 // What a trial conversion has found.
 class Trial {

@@ -5,6 +5,7 @@
 #include <ranges>
 
 #include "base/message_content.h"
+#include "lake/typed/extractor.h"
 #include "sink_format/file_scan.h"
 #include "sink_format/object_builder.h"
 #include "sink_runtime/bucket/bucket_calls.h"

@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "lake/plain_file.h"
+#include "lake/typed/cell.h"
 
 namespace queen::lake {
 

@@ -10,6 +10,7 @@
 #include <limits>
 #include <random>
 
+#include "lake/typed/cell.h"
 #include "lake/typed/decimal.h"
 
 namespace queen::lake::plain_file_test {

@@ -4,6 +4,7 @@
 #include <gmock/gmock.h>
 
 #include "lake/tests/tree_test_support.h"
+#include "lake/typed/extractor.h"
 #include "lake/writer_schema.h"
 
 namespace queen::lake::schema_misfits_test {

@@ -4,6 +4,7 @@
 
 #include "lake/successors.h"
 #include "lake/typed/conversion.h"
+#include "lake/typed/extractor.h"
 #include "lake/typed/tree_edits.h"
 #include "lake/writer_schema.h"
 
