@@ -220,19 +220,15 @@ def measure(options: argparse.Namespace, work: pathlib.Path) -> Json:
     return {"cases": cases}
 
 
+def refresh_goal(name: str, case: Json, pattern: str, limit: float) -> Goal:
+    theirs = [{"cpu_s": each["peer_cpu_s"]} for each in case[pattern]]
+    title = f"{CASES[name].title}: refresh of {pattern} changes, CPU s"
+    return Goal.paired(title, case[pattern], theirs, "cpu_s", "<=", limit)
+
+
 def refresh_goals(results: Json, limit: float) -> list[Goal]:
-    return [
-        Goal.paired(
-            f"{CASES[name].title}: refresh of {pattern} changes, CPU s",
-            case[pattern],
-            [{"cpu_s": each["peer_cpu_s"]} for each in case[pattern]],
-            "cpu_s",
-            "<=",
-            limit,
-        )
-        for name, case in results["cases"].items()
-        for pattern in CASES[name].patterns
-    ]
+    cases = results["cases"]
+    return [refresh_goal(name, cases[name], pattern, limit) for name in cases for pattern in CASES[name].patterns]
 
 
 def requirements(results: Json) -> list[Goal]:
@@ -273,12 +269,14 @@ def tables(results: Json) -> dict[str, str]:
         def against(ours: float, theirs: float) -> str:
             return f"{report.number(ours)} ({ours / theirs:.2f})"
 
+        def refresh(pattern: str) -> str:
+            goal = refresh_goal(name, case, pattern, 1)
+            return f"{report.number(goal.operands[0])} ({goal.value:.2f})"
+
         return [
             CASES[name].title,
             report.number(case["load_cpu_s"]),
-            *by_pattern(
-                lambda each: against(report.median(case[each], "cpu_s"), report.median(case[each], "peer_cpu_s"))
-            ),
+            *by_pattern(refresh),
             *by_pattern(lambda each: f"{case['commit_to_row_s'][each]:.0f}"),
             *(against(case[f"{query}_ms"], case[f"{query}_plain_ms"]) for query in ("scan", "join")),
         ]

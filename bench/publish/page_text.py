@@ -13,6 +13,7 @@ import ceiling
 import costs
 import kafka
 import lake_report
+import latest
 import peers
 import placement
 import postgres
@@ -32,6 +33,7 @@ SUITE = {
     "kafka": kafka,
     "lake": lake_report,
     "postgres": postgres,
+    "latest": latest,
     "scaling": scaling,
     "placement": placement,
     "ceiling": ceiling,
@@ -67,19 +69,17 @@ def read_results() -> Results:
 
 
 def provenance(results: Results) -> str:
-    files = [results.get(name, {}) for name in SUITE]
-    builds = [file.get("build") for file in files]
-    if not builds[0] or any(build != builds[0] for build in builds):
-        return (
-            "These results come from several builds and machines, so compare only within a table. "
-            "A system or case that a table lacks has not been measured."
-        )
-
-    machines = [file["machine"] for file in files]
+    build = results["peers"]["build"]
+    others = [name for name in SUITE if results[name]["build"] != build]
+    machines = [results[name]["machine"] for name in SUITE if name not in others]
     syncs = report.number(statistics.median(machine["fdatasync_per_s"] for machine in machines))
+    exceptions = "".join(
+        f" Those of `scripts/bench {name}` come from another build, measured on {results[name]['machine']['date']}."
+        for name in others
+    )
     return (
-        f"All results come from one build, `{builds[0]['version']}`"
-        f"{' as it is packaged' if builds[0]['packaged'] else ''}, measured on {machines[0]['date']}. "
+        f"The results come from one build, `{build['version']}`"
+        f"{' as it is packaged' if build['packaged'] else ''}, measured on {machines[0]['date']}.{exceptions} "
         f"The machine has {machines[0]['cores']} cores ({machines[0]['cpu']}), "
         f"and its disk syncs {syncs} times a second."
     )
@@ -203,6 +203,7 @@ def performance_parts(results: Results) -> dict[str, str]:
         "kafka": kafka_table(results["kafka"]["runs"]),
         "lake": lake_report.case_table(lake_report.headline(results["lake"]["cases"]), LAKE_COLUMNS),
         "postgres": postgres.tables(results["postgres"])["postgres"] if "postgres" in results else NOT_MEASURED,
+        "latest": latest.tables(results["latest"])["latest"],
         "partitions": scaling.rate_table(results["scaling"]["partitions"]),
         "partition-memory": f"An idle node with {count:,} consumed partitions takes "
         f"{report.number(largest['bytes_per_partition'])} bytes of memory for each.",
