@@ -108,7 +108,8 @@ void Extractor::compile_pointers(Node& parent) {
     const auto& aliases = other_pointers(*field.column);
     pointers.insert(pointers.end(), aliases.begin(), aliases.end());
     field.end_alias = pointers.size();
-    for (const Handover& handover : field.column->handovers) pointers.push_back(handover.renamed_to);
+    for (const Handover& handover : field.column->handovers)
+      if (!handover.renamed_to.empty()) pointers.push_back(handover.renamed_to);
   }
 
   for (const std::string_view path : columns_.overrides.ignored)
@@ -228,7 +229,9 @@ JsonValue Extractor::value_of(const Node& parent, std::size_t field) {
 bool Extractor::owns_key(const Node& parent, const Node& node, std::string_view pointer) const {
   std::size_t renamed = node.end_alias;
   for (const Handover& handover : node.column->handovers) {
-    const bool has_renamed_key = !parent.pointers->value(renamed++).text.empty();
+    // Where fields have exchanged their keys, none shows the version, and only the schema's id does.
+    const bool has_renamed_key =
+        !handover.renamed_to.empty() && !parent.pointers->value(renamed++).text.empty();
     const bool is_done = handover.is_done(has_renamed_key, part_->schema.value_or(0));
     if (handover.pointer == pointer && is_done != handover.is_taker) return false;
   }
