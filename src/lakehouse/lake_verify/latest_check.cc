@@ -202,10 +202,11 @@ class LatestCheck {
     return {};
   }
 
-  // Up to a gap, the two tables may have different messages.
+  // Up to a gap, the two tables may have different messages; and until it was outdated, different values.
   Result<KeptHistory> read_history(const latest::Version& version, LatestComparison& comparison) const {
     const std::int64_t from =
-        std::max({from_, version.definition.from, version.gap ? version.gap->noticed_at : 0});
+        std::max({from_, version.definition.from, version.gap ? version.gap->noticed_at : 0,
+                  version.outdated ? version.outdated->noticed_at : 0});
     HistoryOfVersion history(bucket_, log_, {.from = from, .to = version.through});
 
     Status read = history.find_objects();

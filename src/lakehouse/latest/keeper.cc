@@ -52,6 +52,7 @@ void Keeper::follow(const sink::Committed& history, std::int64_t complete_throug
   if (!has_new_window && context_.now_us() < poll_at_us_) return;
   poll_at_us_ = context_.now_us() + kKeeperPollUs;
   is_urgent_ = has_new_erasure() || is_urgent_;
+  end_superseded_refresh();
   if (passes_.running() > 0 || context_.now_us() < retry_at_us_) return;
 
   if (is_urgent_ || may_have_table()) return passes_.start(run_pass());
@@ -80,6 +81,17 @@ bool Keeper::may_have_table() const {
   return calls.applied_row(request_key(context_.queue)) || !calls.checked_tables(context_.queue).empty();
 }
 
+// A build can take hours. What it has uploaded is swept like that of any refresh that has failed.
+void Keeper::end_superseded_refresh() {
+  if (!refreshing_) return;
+  const auto row = context_.sink.calls.applied_row(request_key(context_.queue));
+  const auto request = parse_request(row ? row->value : "");
+  if (!request || !is_superseded(*refreshing_, *request)) return;
+
+  job_.interrupt.hand_off();
+  context_.sink.store.store().cancel_keys({folder_key(context_.path) + "/"});
+}
+
 Task<void> Keeper::stop() {
   if (passes_.running() == 0) co_return;
   interrupt();
@@ -101,6 +113,8 @@ Task<void> Keeper::run_pass() {
   } catch (const std::exception& thrown) {
     done = failed(std::string("a refresh threw an exception: ") + thrown.what());
   }
+  refreshing_.reset();
+  job_.interrupt.hand_off_done();
 
   if (done) {
     backoff_.reset();
@@ -382,8 +396,10 @@ Task<Outcome<void>> Keeper::refresh(const Situation& situation, const Plan& plan
                                     const OpenErasures& erasures) {
   const bool is_rebuilt = !table_->damage.empty();
   Workspace work = workspace();
+  refreshing_ = plan.definition;
   Outcome<State> state = co_await refreshed(work, is_rebuilt ? State() : *table_->state, plan,
                                             situation.history, erasures, table_->pointer->last_shape);
+  refreshing_.reset();
   if (!state) co_return std::unexpected(std::move(state.error()));
   Outcome<Table> next = co_await upload_state(work, *table_, *std::move(state));
   if (!next) co_return std::unexpected(std::move(next.error()));

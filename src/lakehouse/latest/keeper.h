@@ -46,6 +46,7 @@ class Keeper {
   bool is_enabled(const sink::Committed& history) const;
   bool has_new_erasure();
   bool may_have_table() const;
+  void end_superseded_refresh();
   Workspace workspace();
 
   Task<void> run_pass();
@@ -81,6 +82,7 @@ class Keeper {
   std::optional<Table> table_;  // unset until it is loaded, and after a write whose outcome is unknown
   bool is_hinted_ = false;      // the version hint names the published metadata
   std::uint64_t counted_unswept_bytes_ = 0;
+  std::optional<Definition> refreshing_;  // of the version whose rows are being written
 
   std::uint64_t seen_erasure_index_ = 0;  // the log's last erasure, when the queue's were last looked at
   bool is_urgent_ = false;                // an erasure waits

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "base/text.h"
 #include "latest_format/shapes.h"
 
 namespace queen::latest {
@@ -14,6 +15,14 @@ using Phase = sink::LatestPhase;
 
 // A node's sink registers a moment after its routes are served, and no retention is that quick.
 constexpr std::int64_t kRegistrationUs = 10 * kSecondUs;
+// A source that runs checks its tables every 5 s. A restart of it or of its database needs no operator.
+constexpr std::int64_t kSourceIsLateUs = 15 * kSecondUs, kSourceHasStoppedUs = 60 * kSecondUs;
+
+std::string mixes_tables(std::string_view one, std::string_view other) {
+  return fmt::format(
+      "the queue has the events of several tables, such as {} and {}; give each a queue of its own", one,
+      other);
+}
 
 class Planner {
  public:
@@ -33,6 +42,7 @@ class Planner {
 
     const bool has_range = key() == KeyKind::source ? choose_range_of_source() : choose_range_of_messages();
     if (has_range && choose_start()) choose_action();
+    if (plan_.source && plan_.status->healthy) report_silent_source();
     return plan_;
   }
 
@@ -46,6 +56,18 @@ class Planner {
     plan_.status->healthy = is_healthy;
     plan_.status->reason = std::move(reason);
     return false;
+  }
+
+  // Only the leader knows the state of a source, but its checks end whatever has stopped it.
+  void report_silent_source() {
+    const machine::CheckedTable& source = *plan_.source;
+    const std::int64_t silent_us = in_.history.now - source.checked_before;
+    if (silent_us < kSourceIsLateUs) return;
+    report(Phase::waiting, silent_us < kSourceHasStoppedUs,
+           fmt::format(
+               "the source has not confirmed the table since {}; see `queenctl connector describe {}`, or "
+               "turn the table off if the source is gone",
+               iso_micros(source.checked_before), source.connector));
   }
 
   // Without a request, a source's table gets one if the lake has all that it needs, and keeps it.
@@ -95,11 +117,7 @@ class Planner {
     if (in_.sources.size() > 1) {
       const bool is_expected = in_.request || table_.is_on();
       if (!is_expected) plan_.needs_history_from = INT64_MAX;
-      return report(
-          Phase::refused, !is_expected,
-          fmt::format("the queue has the events of several tables, such as {} and {}; give each a queue "
-                      "of its own",
-                      in_.sources[0].table, in_.sources[1].table));
+      return report(Phase::refused, !is_expected, mixes_tables(in_.sources[0].table, in_.sources[1].table));
     }
 
     const machine::CheckedTable& source = plan_.source.emplace(in_.sources.front());
@@ -156,7 +174,21 @@ class Planner {
     present.requested_at = std::min(present.requested_at, plan_.definition.requested_at);
     return present == plan_.definition;
   }
-  bool continues() const { return working() != nullptr && table_.damage.empty() && has_same_definition(); }
+  bool continues() const {
+    if (working() == nullptr || !table_.damage.empty() || !has_same_definition()) return false;
+    return !working()->outdated || why_rebuild_is_worse();
+  }
+
+  // Completes "a rebuild ...", or returns nullopt if one would lose no row and bring none back.
+  std::optional<std::string> why_rebuild_is_worse() const {
+    if (const auto lacking = why_history_lacks(plan_.definition))
+      return "would lack messages, because " + *lacking;
+    if (in_.policy.repair_at > std::max(plan_.definition.from, plan_.definition.requested_at))
+      return "would lack the messages that a repair has removed from the history table";
+    if (in_.has_erasures && (key() == KeyKind::key || key() == KeyKind::pointers))
+      return "could bring back an older row of an erased key";
+    return std::nullopt;
+  }
 
   // Returns false if the table is damaged, and only an operator may give up its rows.
   bool choose_start() {
@@ -174,12 +206,10 @@ class Planner {
     if (lacking) plan_.gap = gap_in_history(*lacking);
     if (!has_same_definition()) return true;
 
-    const bool may_revive_rows = in_.has_erasures && (key() == KeyKind::key || key() == KeyKind::pointers);
-    if (!lacking && !may_revive_rows) return true;
+    const auto risk = why_rebuild_is_worse();
+    if (!risk) return true;
     return report(Phase::failed, false,
-                  fmt::format("{}; a rebuild {}; restore the object, or {}", table_.damage,
-                              lacking ? "would lack messages, because " + *lacking
-                                      : "could bring back an older row of an erased key",
+                  fmt::format("{}; a rebuild {}; restore the object, or {}", table_.damage, *risk,
                               is_requested ? "run `queenctl lake latest --rebuild`" : "resync the table"));
   }
 
@@ -202,13 +232,16 @@ class Planner {
     return std::nullopt;
   }
 
+  // What was noticed until then holds nothing back. Who asks for a table of messages takes the history as it
+  // is.
+  std::int64_t accepted_at() const {
+    if (!in_.request) return 0;
+    return std::max(in_.request->acknowledged_at, key() == KeyKind::source ? 0 : in_.request->requested_at);
+  }
+
   // Returns a gap that keeps the version from being published.
   std::optional<Gap> blocking_gap() const {
-    // Who asks for a table of messages takes the history as it is.
     const bool is_source = key() == KeyKind::source;
-    const Request request = in_.request.value_or(Request());
-    const std::int64_t accepted_at = std::max(request.acknowledged_at, is_source ? 0 : request.requested_at);
-
     std::vector<Gap> gaps;
     if (plan_.gap) gaps.push_back(*plan_.gap);
     if (continues() && working()->gap) gaps.push_back(*working()->gap);
@@ -227,27 +260,55 @@ class Planner {
         gaps.push_back(loss.gap);
 
     const auto found =
-        std::ranges::find_if(gaps, [&](const Gap& gap) { return gap.noticed_at > accepted_at; });
+        std::ranges::find_if(gaps, [&](const Gap& gap) { return gap.noticed_at > accepted_at(); });
     return found != gaps.end() ? std::optional(*found) : std::nullopt;
+  }
+
+  bool may_be_decoded_anew() const {
+    const auto may_change = [this](const DecodedSpan& span) { return span.may_change(in_.policy.decode_at); };
+    return in_.decodes && working()->maintained_k != history_.maintained_k &&
+           std::ranges::any_of(working()->spans, may_change);
+  }
+
+  // Reports what keeps the version from being published. Returns true if nothing does.
+  bool check_obstacles() {
+    const Version* version = plan_.begins_anew ? nullptr : working();
+    if (version != nullptr && version->mixed_at > accepted_at())
+      return report(
+          Phase::refused, false,
+          mixes_tables(version->tables.names.at(0), version->tables.names.at(1)) +
+              ", or, if no two of them have the same key, accept that with `queenctl lake ack-loss`");
+    if (version != nullptr && version->outdated && version->outdated->noticed_at > accepted_at())
+      return report(
+          Phase::waiting, false,
+          fmt::format("{}, and a rebuild {}; run `queenctl lake latest --rebuild --force`, or keep the "
+                      "rows as they are with `queenctl lake ack-loss`",
+                      version->outdated->reason, why_rebuild_is_worse().value()));
+
+    if (const auto gap = blocking_gap())
+      return report(
+          Phase::waiting, false,
+          fmt::format("messages are missing, because {}; {}accept that with `queenctl lake ack-loss`",
+                      gap->reason, plan_.source ? "resync the table, or " : ""));
+    if (history_.unreported_from)
+      return report(Phase::waiting, true, "the sink is looking for messages that were lost in a restore");
+    return true;
   }
 
   void choose_action() {
     plan_.to = std::max(plan_.to, plan_.from);
     const bool has_messages = plan_.to > plan_.from && history_.t_end > plan_.from;
     const ShapeOrigin origin{.source = plan_.source ? &*plan_.source : nullptr, .history = &history_};
-    const bool is_current = !plan_.begins_anew && !has_messages && working()->shape_basis == basis_of(origin);
+    plan_.checks_decodings = !plan_.begins_anew && may_be_decoded_anew();
+    plan_.noticed_at = std::max(in_.history.now, accepted_at() + 1);
+    const bool is_current = !plan_.begins_anew && !has_messages && !plan_.checks_decodings &&
+                            working()->shape_basis == basis_of(origin);
 
-    if (const auto gap = blocking_gap()) {
+    if (!check_obstacles()) {
       plan_.publishes = false;
-      report(Phase::waiting, false,
-             fmt::format("messages are missing, because {}; {}accept that with `queenctl lake ack-loss`",
-                         gap->reason, plan_.source ? "resync the table, or " : ""));
-    } else if (history_.unreported_from) {
-      plan_.publishes = false;
-      report(Phase::waiting, true, "the sink is looking for messages that were lost in a restore");
     } else if (plan_.source && (plan_.source->is_being_copied || plan_.source->is_in_doubt)) {
       report(Phase::waiting, true, why_source_waits());
-    } else if (plan_.begins_anew || !is_readable()) {
+    } else if (plan_.begins_anew || !is_readable() || !table_.state->is_published) {
       report(Phase::waiting, true, "the table is being built from the history table");
     } else {
       report(Phase::current, true, "");
@@ -282,6 +343,11 @@ Plan plan_for(const Situation& situation, const Table& table) {
   INVARIANT(table.state.has_value() == table.is_on() || !table.damage.empty(),
             "a table is on without a state");
   return Planner(situation, table).run();
+}
+
+// Another key comes with a later time.
+bool is_superseded(const Definition& definition, const Request& request) {
+  return !request.enabled || request.requested_at > definition.requested_at;
 }
 
 // The one refresh in each grace period that is always allowed may exceed the allowance, and the files of two

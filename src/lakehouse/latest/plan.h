@@ -5,6 +5,8 @@
 //
 //   - The history table is complete through that time. An entry of the log has one time, so none is split.
 //   - No message is known to be missing, or an operator has accepted that.
+//   - Nor is it known to have the events of several tables, or rows that a rebuild would change. If that
+//     rebuild loses nothing, it begins by itself.
 //   - For a source, the time is in a period that the source vouches for (machine/model/checked_tables.h).
 //
 // Each copy of all rows of a source begins a new version, from the time of that copy. Every row that exists
@@ -33,6 +35,8 @@ struct Plan {
   std::int64_t from = 0, to = 0;
   std::optional<Gap> gap = {};  // a new one
   bool publishes = false;
+  bool checks_decodings = false;  // see decodings.h
+  std::int64_t noticed_at = 0;    // for what the refresh finds; no operator has accepted that yet
   // The source's table as it was checked; unset for any other key.
   std::optional<machine::CheckedTable> source = {};
 
@@ -41,6 +45,8 @@ struct Plan {
 };
 
 Plan plan_for(const Situation& situation, const Table& table);
+// Returns whether an operator has since turned off the table with this definition, or asked for another.
+bool is_superseded(const Definition& definition, const Request& request);
 
 // Rule 7 of docs/internals/latest.md: the files that a table has replaced wait for the grace period, and
 // their size limits how often it is refreshed.

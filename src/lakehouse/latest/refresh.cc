@@ -1,6 +1,9 @@
 #include "latest/refresh.h"
 
+#include <algorithm>
+
 #include "base/invariant.h"
+#include "latest/decodings.h"
 #include "latest/table_rows.h"
 
 namespace queen::latest {
@@ -19,6 +22,32 @@ Version first_version(const Plan& plan, const Version& former) {
            (!column.type.starts_with("decimal") || column.is_array != now->is_array);
   });
   return version;
+}
+
+// Records what the messages have shown to be wrong with the version.
+void add_findings(Version& version, const ChangeReader& reader, const ShapeFinder& shapes, std::int64_t now) {
+  version.keyless += reader.keyless();
+  if (shapes.has_found_debezium())
+    version.outdated =
+        Gap{.noticed_at = now, .reason = "the messages have turned out to be Debezium's events"};
+
+  EventTables& tables = version.tables;
+  for (const std::string& name : reader.tables().names) tables.add(name);
+  tables.has_plain_keys = tables.has_plain_keys || reader.tables().has_plain_keys;
+  if (tables.are_mixed() && version.mixed_at == 0) version.mixed_at = now;
+
+  if (reader.undecoded() > 0)
+    version.gap =
+        Gap{.noticed_at = now,
+            .reason = "their schema was unknown; `queenctl lake decode` brings them back once it is known"};
+  if (reader.removals().truncated_at && tables.names.size() > 1)
+    version.gap = Gap{.noticed_at = now, .reason = "the truncation of one table has removed the rows of all"};
+}
+
+// Each finding is later than all before it.
+std::int64_t last_finding_at(const Version& version) {
+  return std::max({version.gap ? version.gap->noticed_at : 0,
+                   version.outdated ? version.outdated->noticed_at : 0, version.mixed_at});
 }
 
 Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backlog& backlog,
@@ -46,12 +75,8 @@ Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backl
   }
   co_await changes.remove_runs();
 
-  version.keyless += reader.keyless();
-  if (reader.undecoded() > 0)
-    version.gap = Gap{.noticed_at = now,
-                      .reason =
-                          "their schema was unknown; `queenctl lake decode` and then `queenctl lake latest "
-                          "--rebuild` bring them back"};
+  add_decodings(version, reader.schema_values(), backlog.to);
+  add_findings(version, reader, shapes, now);
   co_return done;
 }
 
@@ -63,21 +88,30 @@ Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, c
   INVARIANT(version.through == plan.from && plan.to <= std::max(history.complete_through, plan.from),
             "a version through {} would get the messages from {} to {}", version.through, plan.from, plan.to);
   const std::int64_t known_gap_at = version.gap ? version.gap->noticed_at : 0;
+  const std::int64_t now = std::max(plan.noticed_at, last_finding_at(version) + 1);
+
+  std::erase_if(version.spans,
+                [&history](const DecodedSpan& span) { return span.to <= history.pointer.expired_before; });
+  if (plan.checks_decodings) {
+    const Outcome<bool> differs = co_await check_decodings(work, version.spans, history.pointer, erasures);
+    if (!differs) co_return std::unexpected(differs.error());
+    if (*differs)
+      version.outdated = Gap{.noticed_at = now, .reason = "the history table has decoded older messages"};
+    version.maintained_k = history.pointer.maintained_k;
+  }
 
   const Outcome<Backlog> backlog = co_await find_backlog(work, history.pointer, plan.from, plan.to);
   if (!backlog) co_return std::unexpected(backlog.error());
-  if (backlog->omits_files)
-    version.gap = Gap{.noticed_at = history.now, .reason = "the history table omits files"};
+  if (backlog->omits_files) version.gap = Gap{.noticed_at = now, .reason = "the history table omits files"};
 
   const ShapeOrigin origin{.source = plan.source ? &*plan.source : nullptr, .history = &history.pointer};
   Outcome<void> done = co_await work.reserve_memory(edit_memory_bytes(work, version, backlog->bytes()));
-  if (done)
-    done = co_await apply_backlog(work, version, *backlog, origin, erasures, last_shape + 1, history.now);
+  if (done) done = co_await apply_backlog(work, version, *backlog, origin, erasures, last_shape + 1, now);
   if (!done) co_return std::unexpected(std::move(done.error()));
 
-  // The plan knows neither where the backlog ends nor the gaps that have shown in it.
+  // The plan knows neither where the backlog ends nor what has been found in it.
   const bool has_new_gap = version.gap && version.gap->noticed_at > known_gap_at;
-  const bool publishes = plan.publishes && backlog->to == plan.to && !has_new_gap;
+  const bool publishes = plan.publishes && backlog->to == plan.to && last_finding_at(version) < now;
   if (plan.gap && !has_new_gap && plan.gap->noticed_at >= known_gap_at) version.gap = *plan.gap;
   version.through = backlog->to;
   version.shape_basis = basis_of(origin);

@@ -33,7 +33,8 @@ Situation situation_from(sink::QueueContext& context, const History& history, Fi
   const sink::UnitSettings& unit = context.sink.unit;
   Situation situation{.history = history,
                       .sources = context.sink.calls.checked_tables(context.queue),
-                      .is_on_for_sources = unit.holds};
+                      .is_on_for_sources = unit.holds,
+                      .decodes = unit.decodes(context.queue)};
 
   if (const auto row = find(request_key(context.queue)))
     if (auto request = parse_request(row->value)) situation.request = *std::move(request);

@@ -28,6 +28,7 @@ struct Situation {
   std::optional<Request> request = {};
   std::vector<machine::CheckedTable> sources = {};
   bool is_on_for_sources = false;  // without a request
+  bool decodes = false;            // the sink has a schema registry for the queue
   sink::TablePolicy policy = {};
   std::int64_t mirrored_from = 0;  // older messages may have left the log uncounted
   std::vector<Loss> losses = {};

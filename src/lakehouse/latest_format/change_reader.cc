@@ -12,11 +12,14 @@
 #include "json/writer.h"
 #include "lake/typed/extractor.h"
 #include "latest_format/row_key.h"
+#include "machine/model/dead_letter_copy.h"
+#include "sink_format/decoding/value_decoder.h"
 
 namespace queen::latest {
 namespace {
 
-constexpr std::string_view kDeadLetterCopyPrefix = "dlq:";
+// The field that Debezium's topic router adds to each key, which keeps the rows of several tables apart.
+constexpr std::string_view kTableInKey = R"("__dbz__physicalTableIdentifier")";
 
 // What Debezium sends for a large value that an update has not changed, by the type of its column. Each may
 // also be the only element of an array.
@@ -47,21 +50,19 @@ struct EventFields {
     });
   }
 
+  // Unlike a loop over a table, this compiles to comparisons of whole words.
   JsonValue* find(std::string_view name) {
-    static constexpr std::pair<std::string_view, JsonValue EventFields::*> kMembers[] = {
-        {"op", &EventFields::op},
-        {"table", &EventFields::table},
-        {"key", &EventFields::key},
-        {"after", &EventFields::after},
-        {"before", &EventFields::before},
-        {"lsn", &EventFields::lsn},
-        {"seq", &EventFields::seq},
-        {"gen", &EventFields::gen},
-        {"sweep", &EventFields::sweep},
-        {"unchanged", &EventFields::unchanged},
-        {"jsonNull", &EventFields::json_nulls}};
-    for (const auto& [known, member] : kMembers)
-      if (name == known) return &(this->*member);
+    if (name == "op") return &op;
+    if (name == "table") return &table;
+    if (name == "key") return &key;
+    if (name == "after") return &after;
+    if (name == "before") return &before;
+    if (name == "lsn") return &lsn;
+    if (name == "seq") return &seq;
+    if (name == "gen") return &gen;
+    if (name == "sweep") return &sweep;
+    if (name == "unchanged") return &unchanged;
+    if (name == "jsonNull") return &json_nulls;
     return nullptr;
   }
 
@@ -108,8 +109,11 @@ ChangeReader::ChangeReader(const Definition& definition, RowKind kind)
 }
 
 void ChangeReader::read(const lake::Record& record, Add add) {
+  if (row_kind_ != RowKind::source) count_schema_values(record);
+
   // A dead letter that is sent again is no new change of the database, and later ones may have been applied.
-  if (row_kind_ != RowKind::message && record.transaction_id.starts_with(kDeadLetterCopyPrefix)) return;
+  if (row_kind_ != RowKind::message && record.transaction_id.starts_with(machine::kDeadLetterCopyPrefix))
+    return;
 
   // Only the last part can order two partitions within one entry of the log, and any order will do.
   const Change change{.position = {.first = static_cast<std::uint64_t>(record.ts),
@@ -204,6 +208,34 @@ bool ChangeReader::is_moved(const JsonValue& key, const JsonValue& before) {
   return is_whole && former_key_ != key_;
 }
 
+void ChangeReader::count_schema_values(const lake::Record& record) {
+  const auto count = [&](BytesView json) {
+    ++(json.empty() ? schema_values_.undecoded : schema_values_.decoded);
+    if (!json.empty()) schema_values_.digest += xxh3_64(json, record.offset);
+  };
+
+  ++schema_values_.messages;
+  const MessageContent content = MessageContent::of(record.payload);
+  if (content.binary && schema::framed_id(content.value)) count(record.decoded);
+  if (sink::key_schema_id(content)) count(record.decoded_key);
+}
+
+// Each connector has some of these fields in its `source`.
+void ChangeReader::note_table(BytesView event) {
+  constexpr std::string_view kNameParts[] = {"name", "db", "keyspace", "schema", "table"};
+  constexpr std::size_t kNameBytesMax = 512;
+  static const std::string kPath[] = {"source"};
+
+  table_name_.clear();
+  each_field(value_at_pointer(event, kPath).value_or(JsonValue()).text,
+             [&](const JsonValue& name, const JsonValue& value) {
+               if (value.kind != JsonKind::string || !std::ranges::contains(kNameParts, name.unquoted()))
+                 return;
+               table_name_.append(table_name_.empty() ? "" : ".").append(value.unquoted());
+             });
+  if (!table_name_.empty()) tables_.add(to_valid_utf8(BytesView(table_name_).substr(0, kNameBytesMax)));
+}
+
 // The bytes of a key change with its schema, so its values count wherever they are known.
 void ChangeReader::assign_debezium_key(BytesView bytes, BytesView decoded) {
   const BytesView json = decoded.empty() ? bytes : decoded;
@@ -225,6 +257,7 @@ bool ChangeReader::read_debezium_event(const lake::Record& record, Change change
   const BytesView document = content_of(json, value_envelope_);
   const EventFields event(document);
   if (event.is('t')) {
+    note_table(document);
     removals_.truncated_at = std::max(removals_.truncated_at.value_or(Position()), change.position);
     return true;
   }
@@ -239,6 +272,10 @@ bool ChangeReader::read_debezium_event(const lake::Record& record, Change change
   }
   change.is_delete = document.empty() || document == "null" || event.is('d');
   if (!change.is_delete && !event.has_row()) return false;
+
+  note_table(document);
+  const BytesView key = record.decoded_key.empty() ? *content.key : record.decoded_key;
+  tables_.has_plain_keys = tables_.has_plain_keys || !key.contains(kTableInKey);
 
   if (!change.is_delete) {
     change.fields = event.after.text;
@@ -272,6 +309,7 @@ void ChangeReader::leave_out_placeholders(Change& change) {
   unchanged.close(']');
 
   if (unchanged_ == "[]") return;
+  fields_.replace(0, 1, fmt::format("{}{}{}", kJsonNullsStart, unchanged_, fields_ == "{}" ? "" : ","));
   change.fields = fields_;
   change.unchanged = unchanged_;
 }

@@ -15,6 +15,8 @@ namespace queen::latest {
 // The first field of a source's row may have this key, which no column can. It lists the columns whose `null`
 // is a JSON document.
 inline constexpr std::string_view kJsonNullsStart = R"({"":)";
+// In a row of Debezium, that field lists the columns for which the event had a placeholder.
+inline constexpr std::string_view kPlaceholdersStart = R"({"":[)";
 
 // Messages are untrusted, and may come in any order. Not thread-safe.
 class ChangeReader {
@@ -33,11 +35,16 @@ class ChangeReader {
   std::uint64_t keyless() const { return keyless_; }
   // How many events had a value that could not be decoded, so that their rows are unknown.
   std::uint64_t undecoded() const { return undecoded_; }
+  // These two are empty for a source.
+  const SchemaValues& schema_values() const { return schema_values_; }
+  const EventTables& tables() const { return tables_; }
 
  private:
   bool read_source_event(BytesView json, Change change, Add add);
   void read_marker(const JsonValue& sweep, const JsonValue& key);
   bool is_moved(const JsonValue& key, const JsonValue& before);
+  void count_schema_values(const lake::Record& record);
+  void note_table(BytesView event);
   void assign_debezium_key(BytesView bytes, BytesView decoded);
   bool read_debezium_event(const lake::Record& record, Change change, Add add);
   void leave_out_placeholders(Change& change);
@@ -51,6 +58,9 @@ class ChangeReader {
 
   Removals removals_;
   std::uint64_t keyless_ = 0, undecoded_ = 0;
+  SchemaValues schema_values_;
+  EventTables tables_;
+  std::string table_name_;
 
   // What the current change borrows from.
   Bytes key_, former_key_, fields_, unchanged_;

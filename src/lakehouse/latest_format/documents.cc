@@ -30,18 +30,22 @@ bool is_own_name(const std::string& name) {
   return stamp_of(name).has_value();
 }
 
-bool has_valid_files(const Version& version) {
-  return (version.shape || version.files.empty()) &&
+bool is_valid_version(const Version& version) {
+  return (version.shape || version.files.empty()) && (version.mixed_at == 0 || version.tables.are_mixed()) &&
          std::ranges::all_of(version.files, is_own_name, &RowFile::name);
 }
 
 bool is_valid_state(const State& state) {
-  return has_valid_files(state.working) && (!state.held || has_valid_files(*state.held)) &&
+  return is_valid_version(state.working) && (!state.held || is_valid_version(*state.held)) &&
          (state.published() == nullptr || state.published()->shape) &&
          std::ranges::all_of(state.metadata, is_own_name);
 }
 
 }  // namespace
+
+void EventTables::add(std::string_view name) {
+  if (names.size() < 2 && !std::ranges::contains(names, name)) names.emplace_back(name);
+}
 
 std::uint64_t Version::rows() const {
   std::uint64_t sum = 0;

@@ -91,6 +91,44 @@ struct Gap {
 };
 BOOST_DESCRIBE_STRUCT(Gap, (), (noticed_at, reason))
 
+// The values and keys of some messages that begin with the id of a schema.
+struct SchemaValues {
+  std::uint64_t messages = 0;  // also those without any
+  std::uint64_t decoded = 0, undecoded = 0;
+  std::uint64_t digest = 0;  // the sum of a hash of each decoded one
+};
+BOOST_DESCRIBE_STRUCT(SchemaValues, (), (messages, decoded, undecoded, digest))
+
+// The files of the history table that may have other values than a span.
+struct SuspectFiles {
+  std::uint64_t hash = 0;        // of their keys
+  std::int64_t decoded_for = 0;  // the last request to decode that one of them has carried out
+};
+BOOST_DESCRIBE_STRUCT(SuspectFiles, (), (hash, decoded_for))
+
+// How the messages from `from` until before `to` were decoded when they were last read (latest/decodings.h).
+struct DecodedSpan {
+  std::int64_t from = 0, to = 0;
+  SchemaValues values = {};
+  SuspectFiles suspects = {};
+
+  bool overlaps(std::int64_t min_ts, std::int64_t max_ts) const { return min_ts < to && max_ts >= from; }
+  // Maintenance replaces a decoded value only on request. `decode_at` is the time of the last one.
+  bool may_change(std::int64_t decode_at) const { return values.undecoded > 0 || decode_at >= from; }
+};
+BOOST_DESCRIBE_STRUCT(DecodedSpan, (), (from, to, values, suspects))
+
+// The tables that Debezium's events say they are of.
+struct EventTables {
+  std::vector<std::string> names = {};  // the first two
+  bool has_plain_keys = false;          // some key does not name its table
+
+  void add(std::string_view name);
+  // Whether the rows of one table may replace those of another.
+  bool are_mixed() const { return names.size() > 1 && has_plain_keys; }
+};
+BOOST_DESCRIBE_STRUCT(EventTables, (), (names, has_plain_keys))
+
 // The result of the messages before `through`.
 struct Version {
   Definition definition = {};
@@ -101,10 +139,20 @@ struct Version {
   std::uint64_t keyless = 0;        // messages without the key
   wire::Omitted<Gap> gap = {};
 
+  // Set once the same messages would give other rows. Its reason is a whole clause.
+  wire::Omitted<Gap> outdated = {};
+  std::vector<DecodedSpan> spans = {};
+  std::uint64_t maintained_k = 0;  // of the history table, when the spans were last checked
+
+  EventTables tables = {};
+  std::int64_t mixed_at = 0;  // when they were found to be mixed
+
   std::uint64_t rows() const;
   std::uint64_t bytes() const;
 };
-BOOST_DESCRIBE_STRUCT(Version, (), (definition, through, shape, shape_basis, files, keyless, gap))
+BOOST_DESCRIBE_STRUCT(Version, (),
+                      (definition, through, shape, shape_basis, files, keyless, gap, outdated, spans,
+                       maintained_k, tables, mixed_at))
 
 // Everything that a table consists of. It is an object in its folder.
 struct State {

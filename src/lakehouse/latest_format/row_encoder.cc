@@ -95,18 +95,57 @@ void RowEncoder::add_headers(BytesView encoded) {
 
 // Returns whether RowDecoder can make the fields again from their cells.
 bool RowEncoder::add_fields(const Change& change) {
+  const bool has_placeholders =
+      layout_.kind() == RowKind::debezium && change.fields.starts_with(kPlaceholdersStart);
+  BytesView fields = has_placeholders ? take_placeholders(change.fields) : change.fields;
+
   // A row whose first column is called `schema` must not be taken for an envelope of Kafka Connect.
-  BytesView fields = change.fields;
   if (fields.starts_with(R"({"schema")")) fields = spaced_.assign(" ").append(fields);
 
   extractor_.extract(fields, row_, {}, {.value = change.schema});
   next_leaf_ += extractor_.leaves();
+  if (has_placeholders) add_unknown_to_misfits();
   if (layout_.kind() != RowKind::source) return false;
 
   const bool has_misfits = !lake::is_null(row_.back().value);
   const bool has_json_nulls = fields.starts_with(kJsonNullsStart);
   if (has_json_nulls) restore_json_nulls(fields);
   return !has_misfits && !has_json_nulls;
+}
+
+// Returns the fields without the list of placeholders, and sets `unknown_` to those that no old row has
+// filled.
+BytesView RowEncoder::take_placeholders(BytesView fields) {
+  JsonScanner scanner(fields);
+  JsonValue name, names;
+  scanner.enter_object();
+  unknown_.clear();
+  if (!scanner.next_field(name) || !scanner.value(names)) return fields;
+
+  for (const JsonValue& column : elements_of(names).value_or(std::vector<JsonValue>())) {
+    const std::string path[] = {string_of(column).value_or("")};
+    if (!value_at_pointer(fields, path)) unknown_.push_back(lake::pointer_to(path[0]));
+  }
+
+  BytesView rest = fields.substr(kJsonNullsStart.size() + names.text.size());
+  if (rest.starts_with(',')) rest.remove_prefix(1);
+  return without_placeholders_.assign("{").append(rest);
+}
+
+// The cells of `_misfits` are the last of the row so far.
+void RowEncoder::add_unknown_to_misfits() {
+  constexpr std::int16_t kElementPresent = 3;
+  const std::uint32_t leaf = next_leaf_ - 1;
+  INVARIANT(!row_.empty() && row_.back().leaf == leaf, "a row of Debezium has no _misfits");
+
+  for (const std::string& pointer : unknown_) {
+    const bool is_first = lake::is_null(row_.back().value);
+    if (is_first) row_.pop_back();
+    row_.push_back({.leaf = leaf,
+                    .definition = kElementPresent,
+                    .repetition = is_first ? std::int16_t{0} : std::int16_t{1},
+                    .value = BytesView(pointer)});
+  }
 }
 
 // Each column of a source has one leaf.

@@ -59,13 +59,16 @@ class RowEncoder {
   void add_headers(BytesView encoded);
   bool add_fields(const Change& change);
   void restore_json_nulls(BytesView fields);
+  BytesView take_placeholders(BytesView fields);
+  void add_unknown_to_misfits();
 
   const RowLayout& layout_;
   const bool has_message_columns_;
   lake::Extractor extractor_;
   std::vector<lake::LeafCell> row_;
   std::uint32_t next_leaf_ = 0;
-  Bytes spaced_;
+  Bytes spaced_, without_placeholders_;
+  std::vector<std::string> unknown_;  // the pointers of the row's values that no event has had
 };
 
 class RowDecoder {

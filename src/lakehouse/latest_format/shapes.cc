@@ -85,6 +85,8 @@ ShapeFinder::ShapeFinder(const Definition& definition, const ShapeOrigin& origin
     const lake::Columns columns = final_columns(origin.history->columns);
     const bool is_debezium = definition.key == KeyKind::key && has_debezium_events(columns);
     next_.kind = former_ ? former_->kind : is_debezium ? RowKind::debezium : RowKind::message;
+    has_found_debezium_ = is_debezium && next_.kind == RowKind::message &&
+                          !has_debezium_events(lake::parse_columns(former_->tree).value_or(lake::Columns()));
     next_.tree = lake::encode_columns(columns);
     next_.message_columns = origin.history->message_columns;
     return;

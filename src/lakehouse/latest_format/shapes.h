@@ -34,6 +34,8 @@ class ShapeFinder {
 
   // It stays as it was first found.
   RowKind kind() const { return next_.kind; }
+  // Whether the rows so far are messages, and the history table has since shown them to be Debezium's events.
+  bool has_found_debezium() const { return has_found_debezium_; }
   // Takes the fields of a new row, which may need more digits in a decimal.
   void add(BytesView fields) { decimals_.add(fields); }
   // A shape that differs from the former one gets the id `new_id`.
@@ -44,6 +46,7 @@ class ShapeFinder {
 
   const std::optional<Shape> former_;
   Shape next_;
+  bool has_found_debezium_ = false;
   lake::Announcement announced_;
   lake::OpenDecimals decimals_;
 };

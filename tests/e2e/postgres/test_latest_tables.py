@@ -283,6 +283,17 @@ def test_a_queue_that_mixes_tables_is_refused(lake, source, database):
 
 
 @pytest.mark.full
+def test_the_table_is_not_current_while_its_source_is_stopped(lake, source, database):
+    database.sql(ORDERS)
+    source.start(table("orders"))
+    lake.wait_latest("orders", phase="current", rows=2)
+
+    with source.disabled():
+        assert "has not confirmed the table since" in lake.wait_latest("orders", phase="waiting")["reason"]
+    lake.wait_latest("orders", phase="current", healthy=True)
+
+
+@pytest.mark.full
 def test_the_table_outlasts_its_source_and_follows_the_next(lake, source, database):
     database.sql(ORDERS)
     source.start(table("orders"))

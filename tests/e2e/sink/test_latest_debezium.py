@@ -15,8 +15,9 @@ pytestmark = pytest.mark.xdist_group("readers")
 UNAVAILABLE = "__debezium_unavailable_value"
 
 
-def event(op: str, after: dict | None = None, before: dict | None = None) -> dict:
-    return {"before": before, "after": after, "source": {"connector": "postgresql"}, "op": op, "ts_ms": 1}
+def event(op: str, after: dict | None = None, before: dict | None = None, table: str = "orders") -> dict:
+    source = {"connector": "postgresql", "schema": "public", "table": table}
+    return {"before": before, "after": after, "source": source, "op": op, "ts_ms": 1}
 
 
 def compact(value) -> bytes:
@@ -38,7 +39,7 @@ def enveloped(key: int, value: dict | None, columns: list[dict]) -> dict:
     fields = [
         struct("before", columns),
         struct("after", columns),
-        struct("source", [{"type": "string", "field": "connector"}]),
+        struct("source", [{"type": "string", "field": name} for name in ("connector", "schema", "table")]),
         {"type": "string", "field": "op"},
         {"type": "int64", "field": "ts_ms"},
     ]
@@ -99,6 +100,75 @@ def test_a_table_that_begins_with_a_tombstone_gets_the_fields_of_later_events(ta
     table.produce(plain(2, event("c", {"id": 2})))
     table.assert_rows([{"id": 2}])
     table.assert_verified(rows=1)
+
+
+@pytest.mark.full
+def test_a_table_that_begins_with_a_heartbeat_is_built_again_at_the_first_event(table):
+    table.produce({"key": compact({"serverName": "shop"}), "value": compact({"ts_ms": 1})})
+    table.turn_on("key")
+    wait_latest(table.broker, "orders", phase="current", rows=1)
+
+    table.produce(plain(1, event("c", {"id": 1})), plain(2, event("c", {"id": 2})))
+    table.produce(plain(1, event("d", before={"id": 1})))
+    table.assert_rows([{"id": 2}])
+    wait_latest(table.broker, "orders", phase="current", healthy=True, keyless=1)
+    table.assert_verified(rows=1)
+
+
+@pytest.mark.full
+def test_the_events_of_a_second_table_are_refused_until_that_is_accepted(table):
+    table.produce(plain(1, event("c", {"id": 1})))
+    table.turn_on("key")
+    table.wait_complete()
+
+    table.produce(plain(2, event("c", {"id": 2}, table="bills")))
+    refused = wait_latest(table.broker, "orders", phase="refused", healthy=False)
+    assert "several tables, such as public.orders and public.bills" in refused["reason"]
+    assert table.iceberg().scan().to_arrow().to_pylist() == [{"id": 1}]
+
+    table.history.ctl("lake", "ack-loss", "orders")
+    table.produce(plain(3, event("c", {"id": 3}, table="bills")))
+    table.assert_rows([{"id": 1}, {"id": 2}, {"id": 3}])
+
+
+@pytest.mark.full
+def test_routed_shards_stay_apart_and_the_truncation_of_one_is_not_published(table):
+    def routed(shard: str) -> dict:
+        key = {"id": 1, "__dbz__physicalTableIdentifier": f"shop.public.{shard}"}
+        return {"key": compact(key), "value": compact(event("c", {"id": 1, "shard": shard}, table=shard))}
+
+    table.produce(routed("east"), routed("west"))
+    table.turn_on("key")
+    table.assert_rows([{"id": 1, "shard": "east"}, {"id": 1, "shard": "west"}])
+
+    table.produce({"value": compact(event("t", table="east"))})
+    held = wait_latest(table.broker, "orders", phase="waiting", healthy=False, rows=2)
+    assert "the truncation of one table" in held["reason"]
+
+
+@pytest.mark.full
+def test_a_large_value_that_no_old_row_has_is_a_misfit_until_an_event_has_it(table):
+    table.produce(plain(1, event("c", {"id": 1, "total": 1, "body": "long"})))
+    table.turn_on("key")
+    table.wait_complete()
+
+    table.produce(plain(1, event("d", before={"id": 1})))
+    table.produce(*(plain(n, event("c", {"id": n, "total": 1, "body": UNAVAILABLE})) for n in (2, 3, 4)))
+    table.assert_rows([{"id": n, "total": 1, "_misfits": ["/body"]} for n in (2, 3, 4)])
+
+    # The new type of `total` makes every row be converted again.
+    table.produce(
+        plain(3, event("u", {"id": 3, "total": 2.5, "body": UNAVAILABLE})),
+        plain(4, event("u", {"id": 4, "total": 1, "body": None})),
+    )
+    table.assert_rows(
+        [
+            {"id": 2, "total": 1, "_misfits": ["/body"]},
+            {"id": 3, "total": 2.5, "_misfits": ["/body"]},
+            {"id": 4, "total": 1},
+        ]
+    )
+    table.assert_verified(rows=3)
 
 
 @pytest.mark.full

@@ -10,8 +10,10 @@ from erasures import erase, wait_erasure
 from iceberg_readers import DuckDb
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
-from latest_status import turn_on_latest, wait_latest, wait_latest_complete
+from latest_status import latest_path, turn_on_latest, wait_latest, wait_latest_complete
+from s3_proxy import ErrorResponse
 from schema_registry import avro_record
+from sink_status import sink_state
 from test_lake_maintenance import ROUTES, wait_table
 from test_lake_verify import ctl
 from waiting import wait_until
@@ -279,6 +281,27 @@ def test_a_table_with_a_damaged_file_is_built_again(table, bucket):
     table.push({"total": 2}, partition="bob")
     table.assert_rows([{"total": 1}, {"total": 2}])
     table.assert_verified(rows=2)
+
+
+@pytest.mark.full
+def test_another_key_and_turning_off_end_a_build_that_does_not_end_by_itself(make_broker, bucket, proxy):
+    table = start_latest(make_broker, bucket)
+    table.history.restart(QUEEN_S3_ENDPOINT=proxy.endpoint)
+    throttled = ErrorResponse("PUT", "/latest/rows/", 10**6, 503, "SlowDown")
+    proxy.inject(throttled)
+    table.push({"id": 1})
+    table.turn_on("partition")
+    wait_until(lambda: throttled.hits)
+
+    # No message has this key, so its table has no file.
+    table.turn_on(["/other"])
+    wait_latest(table.broker, "orders", phase="current", keyless=1)
+
+    hits = throttled.hits
+    table.turn_on(["/id"])
+    wait_until(lambda: throttled.hits > hits)
+    assert table.broker.session.delete(table.broker.url(latest_path("orders"))).ok
+    wait_until(lambda: sink_state(table.broker, "latest-table:default:orders")["state"] == "")
 
 
 @pytest.mark.full

@@ -14,6 +14,7 @@ from lake import iso
 from lake_directory import LakeDirectory
 from test_lake_verify import ctl
 from test_latest_messages import FOLDER, SHORT_GRACE, LatestTable, start_latest
+from waiting import wait_until
 
 pytestmark = pytest.mark.parametrize("bucket", ["directory"], indirect=True)
 
@@ -118,7 +119,9 @@ def test_with_the_broker_a_hint_that_readers_cannot_follow_is_found(make_broker,
     table.turn_on("partition")
     table.wait_complete()
 
+    # The broker writes the hint after the commit that the status shows.
     hint = bucket.path / FOLDER / "metadata/version-hint.text"
+    wait_until(hint.exists)
     hint.write_text(f"0000000001-{'0' * 32}.gz")
     assert latest_findings(table.verify("--url", table.broker.url(""))) == [("latestObject", "not found in the bucket")]
 

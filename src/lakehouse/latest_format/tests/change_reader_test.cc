@@ -172,7 +172,7 @@ TEST_F(DebeziumEvents, PlaceholdersLeaveValuesUnchanged) {
       {.value = R"({"op":"u","after":{"a":"__debezium_unavailable_value","id":7,)"
                 R"("b":["__debezium_unavailable_value"],"c":"X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ=="}})",
        .key = kKey});
-  EXPECT_THAT(change, ElementsAre(Puts("7", R"({"id":7})")));
+  EXPECT_THAT(change, ElementsAre(Puts("7", R"({"":["a","b","c"],"id":7})")));
   EXPECT_EQ(change.at(0).unchanged, R"(["a","b","c"])");
 
   const std::string others = fmt::format(
@@ -185,6 +185,30 @@ TEST_F(DebeziumEvents, PlaceholdersLeaveValuesUnchanged) {
 
   const BytesView nested = R"({"op":"u","after":{"a":{"b":"__debezium_unavailable_value"}}})";
   EXPECT_EQ(read({.value = nested, .key = kKey}).at(0).unchanged, "");
+}
+
+TEST_F(DebeziumEvents, AreMixedIfTheyHaveTwoTablesAndAKeyWithoutItsTable) {
+  const auto read_from = [this](std::string_view table, BytesView key) {
+    read({.value = fmt::format(R"({{"op":"d","source":{{"db":"shop","ts_ms":1,"table":"{}"}}}})", table),
+          .key = key});
+  };
+  for (const char* shard : {"a", "a", "b", "c"})
+    read_from(shard, fmt::format(R"({{"id":7,"__dbz__physicalTableIdentifier":"{}"}})", shard));
+  read({.value = R"({"ts_ms":1})", .key = R"({"serverName":"heartbeat"})"});
+  EXPECT_THAT(changes.tables().names, ElementsAre("shop.a", "shop.b"));
+  EXPECT_FALSE(changes.tables().are_mixed());
+
+  read_from("a", kKey);
+  EXPECT_TRUE(changes.tables().are_mixed());
+}
+
+TEST_F(DebeziumEvents, CountTheValuesAndKeysThatNameASchema) {
+  const BytesView framed("\0\0\0\0\3x", 6);
+  read({.value = kUpdate, .key = kKey});
+  read({.value = "\xFF", .binary = true, .key = kKey});
+  read({.value = framed, .binary = true, .key = framed}, kUpdate);
+  const SchemaValues& values = changes.schema_values();
+  EXPECT_EQ(std::tuple(values.messages, values.decoded, values.undecoded), std::tuple(3U, 1U, 1U));
 }
 
 TEST_F(DebeziumEvents, ATruncationCoversWhatIsBeforeIt) {

@@ -57,7 +57,15 @@ State sample_state() {
       .statistics = {{.id = 1000, .bytes = 7, .nulls = 8, .lower = wire::Hex("a"), .upper = wire::Hex("b")}}};
   const Shape shape{
       .id = 1, .kind = RowKind::source, .columns = {{{"tags", "string", true}, 1000}}, .last_field_id = 1001};
-  return {.working = {.definition = kDefinition, .through = 3, .gap = Gap{.noticed_at = 4, .reason = "why"}},
+  const DecodedSpan span{.from = 1, .to = 2, .values = {3, 4, 5, 6}, .suspects = {7, 8}};
+  return {.working = {.definition = kDefinition,
+                      .through = 3,
+                      .gap = Gap{.noticed_at = 4, .reason = "why"},
+                      .outdated = Gap{.noticed_at = 5, .reason = "how"},
+                      .spans = {span},
+                      .maintained_k = 6,
+                      .tables = {.names = {"a", "b"}, .has_plain_keys = true},
+                      .mixed_at = 7},
           .held = Version{.definition = {.table = "public.orders"},
                           .through = 2,
                           .shape = shape,

@@ -157,6 +157,17 @@ TEST(DebeziumRows, HaveTheFieldsOfAfter) {
             std::pair(BytesView(R"({"id":7,"new":1})"), std::optional(3U)));
 }
 
+TEST(DebeziumRows, NameAPlaceholderThatNoOldRowHasFilledAsAMisfit) {
+  const Shape shape = SampleHistory().add(kDebeziumEvent).shape;
+  const auto visible = [&shape](BytesView fields) {
+    return StoredRow(shape, {.key = "k", .fields = fields}).visible;
+  };
+  EXPECT_EQ(visible(R"({"":["ts"],"id":7})"), "0:7 2:/ts");
+  EXPECT_EQ(visible(R"({"":["ts"],"id":7,"ts":null})"), "0:7");
+  EXPECT_EQ(visible(R"({"":["ts"],"id":7,"new":1})"), "0:7 2:/? 2:/ts");
+  EXPECT_EQ(visible(R"({"":["id","ts"]})"), "2:/id 2:/ts");
+}
+
 TEST(Shapes, OnlyTheMessagesKeyMakesDebeziumsRowsAndRowsKeepTheirKind) {
   EXPECT_EQ(SampleHistory().add(kDebeziumEvent, KeyKind::partition).shape.kind, RowKind::message);
   for (const BytesView other : {R"({"op":"add","source":{"app":"web"},"after":{"id":1}})",

@@ -6,13 +6,13 @@
 #include "api/routes/operations.h"
 #include "api/routes/views.h"
 #include "crypto/envelope.h"
+#include "machine/model/dead_letter_copy.h"
 #include "request/topic_placement.h"
 
 namespace queen::api::dead_letter_routes {
 namespace {
 
 constexpr std::size_t kSignaturesMax = 8;
-constexpr std::string_view kCopyIdPrefix = "dlq:";
 
 const query::DeadLetters& dead_letters(const Request& request) {
   return request.broker().admin().dead_letters();
@@ -256,7 +256,7 @@ struct Replayed {
   std::string_view consumer_group = source.row.group;
   Uuid dlq_id = source.id;
   std::string_view original_transaction_id = source.row.transaction_id;
-  ReplayedCopy replayed_as{.transaction_id = std::string(kCopyIdPrefix) + source.id.str(),
+  ReplayedCopy replayed_as{.transaction_id = std::string(machine::kDeadLetterCopyPrefix) + source.id.str(),
                            .queue_name = queue};
   bool dlq_row_removed = false;
   static constexpr std::array kFields{field("result", "moved, or duplicate if the copy exists already.")};
@@ -367,7 +367,7 @@ Bytes with_original_id(const store::DeadLetterRow& row) {
   for (const MessageHeader header : content.headers) {
     if (header.name != kReplayHeader)
       append_header(headers, header);
-    else if (row.transaction_id.starts_with(kCopyIdPrefix))
+    else if (row.transaction_id.starts_with(machine::kDeadLetterCopyPrefix))
       original = header;
   }
   append_header(headers, original);
