@@ -39,8 +39,12 @@ Columns infer_columns(const Columns& current, const Survey& survey);
 
 // Like infer_columns(), for the payloads of older objects. The columns that they need are hidden until they
 // are filled. If the survey is of the whole table, `rows` are its rows; fields that 1% of them have then take
-// the place of rarer ones if the tree is full.
+// the place of rarer ones if the tree is full, and objects or lists that of a rare scalar, or the reverse.
 Columns infer_from_table(const Columns& current, const Survey& survey, std::optional<std::uint64_t> rows);
+
+// Returns whether a column has values for under 1% of a table's `rows`, and misfits for at least that many.
+// Its type may then be a guess from a few strays.
+bool is_outnumbered(std::uint64_t values, std::uint64_t misfits, std::uint64_t rows);
 
 // For a tree without automatic columns: lets the declared ones follow the fields that the schemas rename.
 Columns follow_schemas(const Columns& current, const Survey& survey);

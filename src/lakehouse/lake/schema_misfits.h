@@ -60,6 +60,10 @@ using TrialConversion = FunctionRef<void(Extractor&)>;
 Columns with_room_for_misfits(const Columns& current, const Columns& inferred, const Survey& survey,
                               TrialConversion convert_window);
 
+// Sets Column::lacks_values in the columns that need a wider type while all successors are taken. Returns
+// whether that is news. They get their own from the census that follows the promotion of the others.
+bool mark_columns_without_room(Columns& tree, TrialConversion convert_window);
+
 // For a trial of older rows with `current` or an earlier revision. A column that gets a successor is hidden.
 // Returns `current`, or its next revision, which needs a trial of its own.
 Columns with_room_for_older_rows(const Columns& current, const Trial& trial);

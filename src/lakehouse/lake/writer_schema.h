@@ -7,6 +7,8 @@
 //   a new field                              gains it
 //   a field with an alias or a known tag     renames the column, which then reads both keys
 //   a former name for another field          gains a column, which has that key from this schema on
+//   known tags with each other's names       exchanges the names, and the keys from this schema on
+//   a known tag, and a lower id              keeps its names, and reads the older key up to this schema
 //   a wider integer or decimal               widens the column
 //   another number type                      gains a successor (inference.h)
 //   a time instead of a date                 gains a successor, in which a date is its midnight in UTC
@@ -37,7 +39,9 @@ Column schema_union(Column one, const Column& other);
 // Changes `tree` so that it holds the values of `schema`, a struct. At most `leaves_left` leaves are added,
 // and deducted from it. The caller validates the result.
 enum class Successors : bool { no, yes };
-void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors);
+enum class SchemaOf : bool { window, older_rows };
+void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors,
+                  SchemaOf origin);
 
 // Lets the declared columns of `tree` also read the names that `schema` has given to their fields.
 void follow_renames(Columns& tree, const Column& schema);

@@ -5,12 +5,15 @@
 #include <ranges>
 
 #include "base/message_content.h"
+#include "lake/inference.h"
 #include "lake/typed/extractor.h"
+#include "sink_format/decoding/value_decoder.h"
 #include "sink_format/file_scan.h"
 #include "sink_format/object_builder.h"
 #include "sink_runtime/bucket/bucket_calls.h"
 #include "sink_runtime/bucket/stored_window.h"
 #include "sink_runtime/context/on_builder.h"
+#include "sink_runtime/registry/schema_lookup.h"
 
 namespace queen::sink {
 namespace {
@@ -113,9 +116,47 @@ bool has_json_schema(const lake::Record& record, const MessageContent& content) 
          is_json(lake::RowSchemas::of(content.value, "").value_body);
 }
 
-}  // namespace
+// The schemas with which the rows of a census have been decoded.
+class RowTypes {
+ public:
+  using Part = lake::Survey::Part;
 
-Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFilter wanted) {
+  explicit RowTypes(const Draft& draft) {
+    const auto& schemas = draft.context.sink.schemas;
+    if (draft.context.sink.unit.decodes(draft.context.queue))
+      compiled_ = schemas->compiled(schemas->source());
+  }
+
+  void add(BytesView framed, Part part) {
+    const auto id = schema::framed_id(framed);
+    if (!id) return;
+    const auto found = compiled_.find(*id);
+    if (found == compiled_.end()) return uncompiled_.add(*id);
+    if (const auto& decoder = found->second.decoder)
+      types_.try_emplace({part, Bytes(decoder->type_prefix(framed))}, decoder.get());
+  }
+
+  // Adds them in the order of their ids, as for a window.
+  void describe(lake::Survey& survey, schema::Form form) const {
+    for (const auto& [type, decoder] : types_) {
+      const auto& [part, prefix] = type;
+      if (auto description = survey.takes_schemas() ? decoder->describe(prefix, form) : std::nullopt)
+        survey.add_schema(*std::move(description), part, schema::framed_id(prefix).value_or(0));
+    }
+  }
+
+  // Returns the ids of the schemas that this node has not needed since it started.
+  const SchemaIdCounts& uncompiled() const { return uncompiled_; }
+
+ private:
+  StoredSchemas compiled_;
+  std::map<std::pair<Part, Bytes>, const schema::Decoder*> types_;  // by Decoder::type_prefix()
+  SchemaIdCounts uncompiled_;
+};
+
+using CensusResult = JobResult<std::shared_ptr<const Census>>;
+
+Task<CensusResult> count_rows(Draft& draft, const FileFilter& wanted, RowTypes& types) {
   const auto announcements = draft.context.sink.calls.announced_types(draft.context.queue);
   const auto census =
       std::make_shared<Census>(lake::Survey(lake::parse_announcements(announcements)), 0, true);
@@ -141,6 +182,8 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
     if (!content.binary) census->survey.add(content.value);
     if (has_json_schema(record, content)) census->survey.add(record.decoded);
     if (content.key) census->survey.add(*content.key, lake::Survey::Part::key);
+    if (!record.decoded.empty()) types.add(content.value, RowTypes::Part::value);
+    if (content.key && !record.decoded_key.empty()) types.add(*content.key, RowTypes::Part::key);
     ++census->rows;
 
     // A guessed field that Avro or Protobuf values have too would seem to be rare.
@@ -150,7 +193,60 @@ Task<JobResult<std::shared_ptr<const Census>>> take_census(Draft& draft, FileFil
 
   const auto visited = co_await visit_files(draft, takes, add, Pace::merge, skip);
   if (!visited) co_return visited.error();
+
+  const schema::Form form = draft.pointer.columns.logical_types ? schema::Form::logical : schema::Form::plain;
+  const auto describe = [&] {
+    types.describe(census->survey, form);
+    return Result<bool>(true);
+  };
+  const auto described = co_await on_builder(draft.context.sink, describe);
+  if (!described) co_return RunStop{QueueState::failed, described.error().what};
   co_return std::shared_ptr<const Census>(census);
+}
+
+}  // namespace
+
+Task<CensusResult> take_census(Draft& draft, FileFilter wanted) {
+  RowTypes types(draft);
+  auto census = co_await count_rows(draft, wanted, types);
+  if (!census || types.uncompiled().empty() || !draft.context.sink.unit.decodes(draft.context.queue))
+    co_return census;
+
+  // Only the rows show which schemas are needed. Those are stored, so the registry is not asked.
+  std::optional<std::int64_t> never_refused;
+  const auto found =
+      co_await look_up_schemas(draft.context, draft.lease, types.uncompiled(), 0, never_refused);
+  if (!found) co_return found.error();
+  if (found->empty()) co_return census;
+
+  census->reset();
+  types = RowTypes(draft);
+  co_return co_await count_rows(draft, wanted, types);
+}
+
+Task<JobResult<bool>> may_have_outnumbered_columns(Draft& draft) {
+  std::uint64_t rows = 0;
+  std::map<int, std::uint64_t> values;  // by field id
+  const FileFilter count = [&](const LiveFile& file) {
+    rows += file.object.records;
+    for (const lake::ColumnStatistics& column : file.object.statistics)
+      values[column.field_id] += static_cast<std::uint64_t>(column.value_count - column.null_count);
+    return false;
+  };
+  const auto visited = co_await visit_files(draft, count, nullptr, Pace::none);
+  if (!visited) co_return visited.error();
+
+  bool found = false;
+  lake::each_column(draft.pointer.columns, [&](const lake::Column& column) {
+    const std::uint64_t misfits = draft.pointer.misfits.count_of(column.id);
+    if (misfits == 0 || !column.has_type_from(lake::TypeSource::values)) return;
+
+    std::uint64_t most = 0;
+    lake::each_column({&column, 1},
+                      [&](const lake::Column& part) { most = std::max(most, values[part.id]); });
+    found = found || lake::is_outnumbered(most, misfits, rows);
+  });
+  co_return found;
 }
 
 Task<JobResult<std::set<int>>> find_leaves_without_values(Draft& draft) {

@@ -322,6 +322,23 @@ class Maintainer::Pass {
     co_return checked;
   }
 
+  // Returns whether a census of the whole table should check that no column has its type from a few strays.
+  // That is asked whenever the misfits have doubled, and leaves half of the day's budget to fills.
+  Task<JobResult<bool>> should_weigh_misfits(Draft& draft) {
+    const std::uint64_t misfits = draft.pointer.misfits.values();
+    std::uint64_t& weighed = owner_.weighed_misfits_;
+    weighed = std::min(weighed, misfits);
+    if (from_.awaited || misfits == 0 || misfits < 2 * weighed) co_return false;
+
+    weighed = misfits;
+    const auto is_in_doubt = co_await may_have_outnumbered_columns(draft);
+    if (!is_in_doubt || !*is_in_doubt) co_return is_in_doubt;
+
+    const auto bytes = co_await measure_files(draft, &LiveFile::parquet);
+    if (!bytes) co_return bytes.error();
+    co_return state_.fill_bytes + *bytes <= job_.sink.node.fill_bytes_per_day / 2;
+  }
+
   // Looks for the columns and types that older rows need: before a fill, and whenever a quarter more rows
   // have a value without a column. Sets `census_` if there are any.
   Task<JobResult<void>> survey_older_rows(Draft& draft, FileFilter is_outdated, bool requested) {
@@ -335,19 +352,22 @@ class Maintainer::Pass {
 
     // The revisions of a table begin again when it is dropped.
     if (state_.surveyed_revision > columns.revision) state_.surveyed_revision.reset();
-    const bool is_for_fill = state_.surveyed_revision.value_or(0) < unfilled_before ||
-                             (requested && schedule_.surveyed_request != policy_.compact_before);
+    const bool is_new_request = requested && schedule_.surveyed_request != policy_.compact_before;
+    const bool is_for_fill = state_.surveyed_revision.value_or(0) < unfilled_before || is_new_request;
     // A successor holds all that its column has held, so only the other values can surprise it: a map takes
     // the keys that its struct has left out.
     const bool is_for_successors =
         state_.surveyed_revision.value_or(0) < lake::newest_successor_since(columns);
     const bool is_required = is_for_fill || is_for_successors;
     const bool has_more_unplaced = unplaced > known + known / 4;
-    if (!is_required && !has_more_unplaced) co_return {};
+    if (is_new_request) owner_.weighed_misfits_ = 0;
+    const auto weighs_misfits = co_await should_weigh_misfits(draft);
+    if (!weighs_misfits) co_return weighs_misfits.error();
+    if (!is_required && !has_more_unplaced && !*weighs_misfits) co_return {};
 
     // Only the whole table shows which fields are rare enough to give way.
-    const bool needs_whole_table = (is_for_fill || has_more_unplaced) && unplaced > 0 &&
-                                   2 * lake::count_leaves(columns) > lake::kLeavesMax;
+    const bool is_nearly_full = unplaced > 0 && 2 * lake::count_leaves(columns) > lake::kLeavesMax;
+    const bool needs_whole_table = *weighs_misfits || ((is_for_fill || has_more_unplaced) && is_nearly_full);
     const FileFilter wanted = [&](const LiveFile& file) {
       return file.parquet() &&
              (needs_whole_table || file.object.misfits.unplaced_rows() > 0 ||
@@ -362,6 +382,8 @@ class Maintainer::Pass {
       if (!census) co_return std::move(census.error());
       if (columns_after(**census, columns).revision != columns.revision) {
         census_ = *std::move(census);
+        // The change may be another one, and may never be committed.
+        if (*weighs_misfits) owner_.weighed_misfits_ = 0;
         co_return {};
       }
     }

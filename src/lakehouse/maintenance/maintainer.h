@@ -104,6 +104,7 @@ class Maintainer {
   QueueContext job_;
   TaskGroup passes_;
   std::optional<Prepared> prepared_;
+  std::uint64_t weighed_misfits_ = 0;  // the table's, when they were last compared with its columns' values
 };
 
 // Returns the queues whose tables may need maintenance at the time `now_us`, even if the queues no longer

@@ -268,9 +268,46 @@ def test_more_columns_are_widened_than_can_have_a_successor_at_once(start, start
     table.commit(dict.fromkeys(names, 7.5))
 
     if not waits:
+        assert not set(names) & set(table.types())
         table.restart(**MAINTENANCE, **registry.settings)
         wait_until(table.types, lambda types: types.get("a16") == "decimal(28, 9)", explain=table.broker.log_tail)
     assert table.sql(f"SELECT {', '.join(f'sum({name})' for name in names)} FROM orders") == [(49.5,) * 17]
+
+
+@pytest.mark.full
+def test_a_column_is_widened_while_new_ones_wait_for_snapshots_to_expire(start):
+    table = start()
+    table.commit({"total": 1} | {f"{'long_' * 11}{n}": 1 for n in range(900)})
+    for n in range(60):
+        table.commit({f"new{n}": 1})
+    assert "new59" not in table.types()
+
+    table.commit({"total": 7.5})
+    assert table.sql("SELECT sum(coalesce(total__double, total__long)) FROM orders") == [(8.5,)]
+
+
+@pytest.mark.full
+def test_objects_get_their_columns_although_a_text_came_first(start_held, bucket):
+    table = start_held()
+    table.commit({"address": "unknown"})
+    table.commit(*[{"address": {"zip": 150}}] * 200)
+    table.wait_rows([{"address__text": "unknown", "_misfits": ["/address"]}, *[{"address": {"zip": 150}}] * 200])
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_field_that_only_older_decoded_rows_have_gets_a_column(start_held, registry, bucket, restarts):
+    table = start_held(**registry.settings, QUEEN_S3_COLUMNS="manual")
+    older = registry.avro("older", avro_record("Order", total="long", coupon="bytes"))
+    table.commit(older.encode({"total": 1, "coupon": b"\1"}))
+    if restarts:
+        table.restart(**MAINTENANCE, **registry.settings, QUEEN_S3_COLUMNS="manual")
+
+    table.ctl("lake", "columns", "orders", "--mode", "auto")
+    table.commit(registry.avro("newer", avro_record("Order", total="long")).encode({"total": 2}))
+    table.wait_rows([{"total": 1, "coupon": b"\1"}, {"total": 2}])
+    assert findings(bucket, "--url", table.broker.url("")) == []
 
 
 @pytest.mark.full
@@ -301,19 +338,48 @@ def test_a_guessed_double_holds_a_decoded_nan_but_no_text(start, registry, bucke
     assert findings(bucket, "--url", table.broker.url("")) == []
 
 
+def protobuf_order(registry, subject: str, fields: str, **values: int) -> bytes:
+    codec = registry.protobuf(subject, {"order.proto": f'syntax = "proto3"; message Order {{ {fields} }}'}, "Order")
+    return codec.encode(codec.message(**values))
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("fields", ["int64 net = 1; int64 amount = 2;", "int64 amount = 2; int64 net = 1;"])
 def test_one_protobuf_version_can_rename_a_field_and_reuse_its_name(start, registry, fields):
-    def order(subject: str, body: str, **values: int) -> bytes:
-        codec = registry.protobuf(subject, {"order.proto": f'syntax = "proto3"; message Order {{ {body} }}'}, "Order")
-        return codec.encode(codec.message(**values))
-
     table = start(**registry.settings)
-    first = order("first", "int64 amount = 1;", amount=1)
+    first = protobuf_order(registry, "first", "int64 amount = 1;", amount=1)
     table.commit(first)
-    table.commit(order("second", fields, net=3, amount=30))
+    table.commit(protobuf_order(registry, "second", fields, net=3, amount=30))
     table.commit(first)
     table.assert_rows([{"net": 1}, {"net": 3, "amount": 30}, {"net": 1}])
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("order", [(0, 1, 0), (1, 0, 1)])
+def test_protobuf_fields_can_exchange_their_names_whichever_version_comes_first(start, registry, bucket, order):
+    versions = [
+        protobuf_order(registry, "first", "int64 net = 1; int64 gross = 2;", net=10, gross=1),
+        protobuf_order(registry, "second", "int64 gross = 1; int64 net = 2;", gross=20, net=2),
+    ]
+    table = start(**MAINTENANCE, **registry.settings)
+    for version in order:
+        table.commit(versions[version])
+
+    expected = [{"gross": 10 * (version + 1), "net": version + 1} for version in order]
+    table.assert_rows(expected)
+    table.ctl("lake", "compact", "orders")
+    wait_until(table.files, lambda files: len(files) == 1)
+    table.assert_rows(expected)
+    assert findings(bucket, "--url", table.broker.url("")) == []
+
+
+@pytest.mark.full
+def test_older_protobuf_rows_are_filled_by_their_numbers(start_held, registry):
+    table = start_held(**registry.settings, QUEEN_S3_COLUMNS="manual")
+    table.commit(protobuf_order(registry, "first", "int64 amount = 1;", amount=1))
+    table.ctl("lake", "columns", "orders", "--mode", "auto")
+    table.commit(protobuf_order(registry, "second", "int64 net = 1; int64 amount = 2;", net=3, amount=30))
+    table.wait_rows([{"net": 1}, {"net": 3, "amount": 30}])
 
 
 def renamed(name: str, former: str, **more: str) -> dict:

@@ -95,5 +95,79 @@ TEST(Handover, ATextSiblingIsRenamedWithItsField) {
   EXPECT_EQ(text_of(with_versions(first, {2, 3})), "net:long net__text:string amount:long");
 }
 
+// The names of a Protobuf message's fields, by their numbers from 1. The id of a version is its position.
+using Version = std::vector<std::string>;
+
+Survey survey_of_version(const std::vector<Version>& versions, std::uint32_t id) {
+  std::vector<Column> fields;
+  for (const std::string& name : versions.at(id - 1)) {
+    fields.push_back(number(name));
+    fields.back().inferred->tag = std::to_string(fields.size());
+  }
+
+  Survey survey;
+  survey.add_schema(schema_struct(std::move(fields)), Survey::Part::value, id);
+  return survey;
+}
+
+// Expects that the column of each number has its name in the last version, and its value in every version.
+void expect_fields_by_number(const Columns& columns, const std::vector<Version>& versions) {
+  ASSERT_EQ(columns.size(), versions.back().size()) << text_of(columns);
+  Extractor extractor(columns);
+  for (std::uint32_t id = 1; id <= versions.size(); ++id) {
+    std::vector<std::string> members;
+    for (const std::string& name : versions[id - 1])
+      members.push_back(fmt::format(R"("{}":{})", name, members.size()));
+    std::vector<LeafCell> cells;
+    extractor.extract(fmt::format("{{{}}}", fmt::join(members, ",")), cells, {}, {.value = id});
+
+    std::size_t found = 0;
+    for (const LeafCell& cell : cells) {
+      if (is_null(cell.value)) continue;
+      ASSERT_LT(cell.leaf, columns.size()) << "a misfit in version " << id;
+      const auto position = static_cast<std::size_t>(std::get<std::int64_t>(cell.value));
+      EXPECT_EQ(columns[cell.leaf].name, versions.back()[position]) << "version " << id;
+      ++found;
+    }
+    EXPECT_EQ(found, members.size()) << "version " << id;
+  }
+}
+
+TEST(Handover, ANumberKeepsItsColumnInWhateverOrderTheVersionsCome) {
+  const std::vector<Version> histories[] = {{{"amount"}, {"net"}},
+                                            {{"amount"}, {"net", "amount"}},
+                                            {{"amount"}, {"net"}, {"net", "amount"}},
+                                            {{"a", "b"}, {"b", "a"}},
+                                            {{"a", "b"}, {"b", "c"}},
+                                            {{"a", "b"}, {"b", "c", "a"}},
+                                            {{"a", "b", "c"}, {"b", "c", "a"}},
+                                            {{"a", "b"}, {"a", "b"}, {"b", "a"}, {"b", "a"}}};
+
+  for (const std::vector<Version>& versions : histories) {
+    std::vector<std::uint32_t> order(versions.size());
+    std::ranges::generate(order, [id = 0U]() mutable { return ++id; });
+    do {
+      SCOPED_TRACE(fmt::format("{} in the order {}", versions, order));
+      Columns columns;
+      for (const std::uint32_t id : order)
+        columns = checked(columns, infer_columns(columns, survey_of_version(versions, id)));
+      expect_fields_by_number(columns, versions);
+      for (const std::uint32_t id : order)
+        EXPECT_EQ(infer_columns(columns, survey_of_version(versions, id)), columns);
+    } while (std::ranges::next_permutation(order).found);
+  }
+}
+
+TEST(Handover, OlderRowsDoNotRenameAColumnWhoseSchemaIsUnknown) {
+  const std::vector<Version> versions{{"amount"}, {"net"}};
+  Columns columns = infer_columns({}, survey_of_version(versions, 2));
+  columns[0].inferred->tag = "1";  // as release 0.3 stores it
+
+  const Columns next = checked(columns, infer_from_table(columns, survey_of_version(versions, 1), {}));
+  expect_fields_by_number(next, versions);
+  EXPECT_EQ(next.fill_before, next.revision);
+  EXPECT_TRUE(next[0].lacks_values);
+}
+
 }  // namespace
 }  // namespace queen::lake::handovers_test

@@ -77,6 +77,71 @@ TEST(SchemaMisfits, AWindowWhoseValuesFitIsNotConvertedTwice) {
   EXPECT_EQ(window.trials, 0);
 }
 
+Columns after_older_rows(const Columns& current, const Payloads& payloads) {
+  Trial trial;
+  Extractor extractor(current);
+  trial.observe(extractor);
+  std::vector<LeafCell> cells;
+  for (const std::string& payload : payloads) extractor.extract(payload, cells);
+  return checked(current, with_room_for_older_rows(current, trial));
+}
+
+TEST(SchemaMisfits, AGuessedDoubleIsWidenedOnlyIfItCanHaveNoFraction) {
+  const Payloads large{with_value("9007199254740993")};
+  const Columns whole = after({}, {with_value("1.0")});
+  EXPECT_EQ(text_of(after_older_rows(whole, large)), "v:double v__long:long");
+
+  const Columns shared = Window{.schema = schema_leaf(ColumnType::float64)}.columns_after(whole);
+  EXPECT_EQ(text_of(after_older_rows(shared, large)), "v:double v__text:string");
+  EXPECT_EQ(text_of(after(shared, large)), "v:double v__text:string");
+}
+
+TEST(SchemaMisfits, TheSuccessorOfAGuessedLongHoldsWhatASchemaHasPutInIt) {
+  const Columns shared =
+      Window{.schema = schema_leaf(ColumnType::int64)}.columns_after(after({}, {with_value("1")}));
+  EXPECT_EQ(text_of(Window{.plain = {with_value("7.5")}}.columns_after(shared)),
+            "v:long v__decimal:decimal(28,9)");
+}
+
+TEST(SchemaMisfits, ANewColumnHoldsTheValueThatAWideObjectHasHiddenFromTheSurvey) {
+  std::string wide;
+  for (std::size_t i = 0; i < kStructKeysMax; ++i) wide += fmt::format(R"("k{}":1,)", i);
+  Window window{.plain = Payloads(200, with_value(R"({"late":1})"))};
+  window.plain.front() = with_value("{" + wide + R"("late":7.5})");
+  EXPECT_EQ(text_of(window.columns_after({})), "v:struct<late:double>");
+}
+
+std::string one_more_field_than_successors(std::string_view value) {
+  std::vector<std::string> members;
+  for (std::size_t i = 0; i <= kSuccessorsMax; ++i) members.push_back(fmt::format(R"("a{}":{})", i, value));
+  return fmt::format("{{{}}}", fmt::join(members, ","));
+}
+
+TEST(SchemaMisfits, AColumnWithoutRoomForItsSuccessorIsHiddenUntilItHasOne) {
+  const std::string fractions = one_more_field_than_successors("7.5");
+  const Columns first = after({}, {one_more_field_than_successors("1")});
+  const auto last_name = [](const Columns& columns) {
+    return with_table_names(columns)[kSuccessorsMax].name;
+  };
+  EXPECT_EQ(last_name(after_older_rows(first, {fractions})), "a16__long");
+
+  Columns columns = after(first, {fractions});
+  EXPECT_TRUE(mark_columns_without_room(columns, [&](Extractor& extractor) {
+    std::vector<LeafCell> cells;
+    extractor.extract(fractions, cells);
+  }));
+
+  // A pass of maintenance that began before the window finds the column itself filled.
+  const auto is_older = [&first](const Column& one) { return one.since <= first.revision; };
+  EXPECT_EQ(last_name(promote_successors(columns, is_older)), "a16__long");
+  columns = promote_all(columns);
+  EXPECT_EQ(last_name(columns), "a16__long");
+
+  columns = promote_all(after_older_rows(columns, {fractions}));
+  EXPECT_EQ(last_name(columns), "a16");
+  EXPECT_THAT(misfits_of(columns, fractions), testing::IsEmpty());
+}
+
 TEST(SchemaMisfits, TheTextOfAJsonSchemaIsNotBase64) {
   const auto fits = [](const std::string& body) {
     Extractor extractor(typed(schema_leaf(ColumnType::binary)));

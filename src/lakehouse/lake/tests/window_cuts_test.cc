@@ -85,6 +85,13 @@ Columns with_successors_promoted(Columns columns) {
   return columns;
 }
 
+Survey survey_for(const Columns& columns, std::span<const std::string> payloads) {
+  Survey survey;
+  survey.expect(columns);
+  for (const std::string& payload : payloads) survey.add(payload);
+  return survey;
+}
+
 // Returns the columns after maintenance, which surveys the table until that changes nothing.
 Columns table_of(const Payloads& payloads, std::size_t window_max, std::uint32_t seed) {
   std::mt19937 random(seed);
@@ -92,13 +99,15 @@ Columns table_of(const Payloads& payloads, std::size_t window_max, std::uint32_t
   for (auto first = payloads.begin(); first != payloads.end();) {
     const auto end =
         std::ranges::next(first, static_cast<std::ptrdiff_t>(1 + random() % window_max), payloads.end());
-    columns = with_successors_promoted(infer_columns(columns, survey_of({first, end})));
+    Survey window = survey_for(columns, {first, end});
+    window.skip_rows(static_cast<std::uint64_t>(first - payloads.begin()));
+    columns = with_successors_promoted(infer_columns(columns, window));
     first = end;
   }
 
-  const Survey census = survey_of(payloads);
   for (int revision = 0; std::exchange(revision, columns.revision) != columns.revision;)
-    columns = with_successors_promoted(infer_from_table(columns, census, payloads.size()));
+    columns =
+        with_successors_promoted(infer_from_table(columns, survey_for(columns, payloads), payloads.size()));
   return columns;
 }
 
@@ -155,6 +164,45 @@ TEST(WindowCuts, ChangeNeitherTheMapsNorTheFrequentFields) {
       EXPECT_THAT(lacking_paths(columns, payloads), testing::IsEmpty());
     }
   }
+}
+
+// Each field has one value of another kind, mostly as its very first.
+TEST(WindowCuts, AStrayOfAnotherKindDecidesNoShape) {
+  const std::string kinds[] = {"1", R"({"a":1,"b":{"c":true}})", R"([{"a":1}])", R"({"user/1":1})"};
+  for (std::uint32_t seed = 1; seed <= 12; ++seed) {
+    std::mt19937 random(seed);
+    std::vector<std::string> rows(150);
+    for (int field = 0; field < 4; ++field) {
+      const std::size_t usual = random() % 4, stray_row = random() % 3 == 0 ? random() % rows.size() : 0;
+      // Structs and maps are the same kind.
+      const std::size_t stray = usual % 2 == 1 ? random() % 2 * 2 : (usual + 1 + random() % 3) % 4;
+      const bool is_in_list = random() % 2 == 0;
+      for (std::size_t row = 0; row < rows.size(); ++row) {
+        const std::string& value = kinds[row == stray_row ? stray : usual];
+        rows[row] += fmt::format(R"(,"f{}":{})", field, is_in_list ? "[" + value + "]" : value);
+      }
+    }
+    for (std::string& row : rows) row = "{" + row.substr(1) + "}";
+
+    // A window of two rows would make `json` of both kinds, which holds them all and so stays.
+    SCOPED_TRACE(fmt::format("seed {}", seed));
+    EXPECT_EQ(paths_of(table_of(rows, 1, seed), rows), paths_of(after({}, rows), rows));
+  }
+}
+
+TEST(WindowCuts, WideStraysKeepNoFrequentFieldFromItsColumn) {
+  constexpr std::size_t kStrays = 12, kFirstStray = 1'300;
+  Payloads payloads(kFirstStray, R"({"m":{"a":1}})");
+  for (std::size_t stray = 0; stray < kStrays; ++stray) {
+    std::vector<std::string> members;
+    for (int key = 0; key < 300; ++key) members.push_back(fmt::format(R"("s{}k{}":1)", stray, key));
+    payloads.push_back(fmt::format(R"({{"m":{{{}}}}})", fmt::join(members, ",")));
+  }
+  payloads.resize(payloads.size() + 50, R"({"m":{"a":1,"late":1}})");
+
+  EXPECT_EQ(text_of(after({}, payloads)), "m:struct<a:long late:long>");
+  for (const std::size_t window_max : {4U, 200U})
+    EXPECT_EQ(text_of(table_of(payloads, window_max, 1)), "m:struct<a:long late:long>");
 }
 
 TEST(WindowCuts, RareFieldsGiveWayToAFrequentOneInAFullTree) {

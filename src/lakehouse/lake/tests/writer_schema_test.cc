@@ -80,6 +80,17 @@ TEST(WriterSchema, BytesThatBecomeAStringAreNotDecodedAsBase64) {
   EXPECT_EQ(text_of(promote_all(with_schema(first, {field("city", ColumnType::string)}))), "city:string");
 }
 
+TEST(WriterSchema, AsManyFieldsChangeTheirTypeAsCanHaveASuccessor) {
+  const auto fields_of = [](ColumnType type) {
+    std::vector<Column> fields;
+    for (std::size_t i = 0; i <= kSuccessorsMax; ++i) fields.push_back(field(fmt::format("f{}", i), type));
+    return fields;
+  };
+  const Columns next =
+      with_schema(with_schema({}, fields_of(ColumnType::int64)), fields_of(ColumnType::float64));
+  EXPECT_EQ(std::ranges::count(next, ColumnType::float64, &Column::type), kSuccessorsMax);
+}
+
 TEST(WriterSchema, ANumberNeverBecomesText) {
   const Columns first = with_schema({}, {field("n", ColumnType::int64)});
   EXPECT_EQ(with_schema(first, {field("n", ColumnType::string)}), first);

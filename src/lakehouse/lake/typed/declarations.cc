@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "lake/successors.h"
 #include "lake/typed/tree_edits.h"
 
 namespace queen::lake {
@@ -217,6 +218,8 @@ Result<Columns> declare_columns(const Columns& current, const Declarations& decl
   replace_instead_of_renaming(next, current);
   if (is_same_tree(next, current)) return current;
   note_former_names(next, current);
+  // A hidden column may be waiting for the room that a dropped successor leaves. A refill brings its census.
+  if (room_for_successors(current) == 0 && room_for_successors(next) > 0) refill_misfits(next);
   if (auto valid = validate_columns(next); !valid) return std::move(valid).error();
   return next;
 }

@@ -18,6 +18,11 @@ namespace {
 
 // The share of the values that a column's type must hold: a new one, and a successor.
 constexpr std::uint64_t kMostPercent = 90, kAllPercent = 100;
+constexpr std::uint64_t kRowsPerFrequentValue = 100;
+
+std::uint64_t frequent_values_min(std::uint64_t rows) {
+  return std::max<std::uint64_t>(rows / kRowsPerFrequentValue, 2);
+}
 
 Column column_of_type(ColumnType type) {
   return {.name = "",
@@ -83,6 +88,20 @@ bool has_only_guessed_types(const Column& column) {
          std::ranges::all_of(column.fields, has_only_guessed_types);
 }
 
+// A column can have its type from a few values of another kind that came first. Returns the type of the
+// others, if they are frequent in the whole table and the column's own are rare. No scalar type replaces
+// another.
+std::optional<ColumnType> prevailing_type(const Column& column, const Shape& shape,
+                                          std::uint64_t table_rows) {
+  const std::uint64_t held = shape.count(kinds_held_by(column));
+  if (table_rows == 0 || !is_outnumbered(held, shape.count() - held, table_rows)) return std::nullopt;
+
+  const ColumnType type = first_type(shape, kMostPercent);
+  const bool changes_nesting = !column.is_leaf() || type >= ColumnType::structure;
+  if (type == ColumnType::json || !changes_nesting || !has_only_guessed_types(column)) return std::nullopt;
+  return type;
+}
+
 // Lists how many values each leaf with a guessed type has in `shape`, and its id. The count of a struct in a
 // list is that of its elements.
 void count_leaf_values(std::span<const Column> fields, const Shape& shape,
@@ -134,11 +153,13 @@ class Growth {
     std::uint64_t values_min = 1;         // that a new field needs in the window
     std::size_t leaves = kLeavesMax + 1;  // of the new fields; with more, the tree is refused anyway
     Successors successors = Successors::no;
+    std::uint64_t table_rows = 0;  // if the survey is of the whole table
   };
   Growth(Columns& tree, const Survey& survey, const Limits& limits)
       : tree_(tree),
         survey_(survey),
         values_min_(limits.values_min),
+        table_rows_(limits.table_rows),
         leaves_left_(limits.leaves),
         ignored_(tree.overrides.ignored.begin(), tree.overrides.ignored.end()),
         named_objects_(named_objects(tree.overrides)) {
@@ -185,14 +206,14 @@ class Growth {
     for (const auto& [position, key] : keys) {
       const Shape& member = shape.members.at(*key);
       const std::string pointer = pointer_to(*key);
-      const bool is_frequent = repairing_ || member.count() >= values_min_;
+      const bool has_enough_values = repairing_ || member.count() >= values_min_;
       const bool is_stray = place.may_be_map && shape.has_keys_of_data && member.key_is_data;
       const bool has_room = place.depth == 0 || repairing_ || added < kStructKeysMax;
       const std::size_t end = fields.size();
       if (const auto known = chains.find(pointer); known != chains.end()) {
         grow_field(fields, known->second, member, place.field(pointer));
         note_values(fields, known->second, member, place);
-      } else if (admits(new_fields, member) && has_room && is_frequent && !is_stray &&
+      } else if (admits(new_fields, member) && has_room && has_enough_values && !is_stray &&
                  pointer.size() <= kPointerBytesMax) {
         add_field(fields, *key, make_column(member, place.field(pointer)), place.depth == 0);
         if (fields.size() == end) continue;
@@ -206,6 +227,7 @@ class Growth {
   struct Repair {
     const Column* column = nullptr;
     ColumnType type = ColumnType::string;
+    bool keeps_values = true;  // otherwise those of the column go to the text sibling
   };
 
   void add_field(std::vector<Column>& fields, std::string_view key, std::optional<Column> field,
@@ -226,7 +248,7 @@ class Growth {
 
     // The element of a list and the value of a map cannot have a sibling, so the field around them is
     // replaced.
-    repairing_ = true;
+    repairing_ = repair->keeps_values;
     auto successor = make_successor(last, shape, *repair, place);
     repairing_ = false;
     if (!successor) return;
@@ -268,6 +290,7 @@ class Growth {
     const ValueKinds holds = kinds_held_by(column);
     inferred.held = inferred.held | (shape.kinds() & holds);
 
+    if (const auto type = prevailing_type(column, shape, table_rows_)) return Repair{&column, *type, false};
     if (column.type == ColumnType::structure) return grow_struct(column, shape, place);
     if (!column.is_leaf())
       return grow(column.fields.back(), contents_of(shape, column.type), place.contents());
@@ -328,7 +351,7 @@ class Growth {
   std::optional<Column> make_successor(const Column& column, const Shape& shape, const Repair& repair,
                                        const Place& place) {
     if (&column == repair.column) {
-      Shape all = remembered_shape(column);
+      Shape all = repair.keeps_values ? remembered_shape(column) : Shape();
       all.merge(shape);
       return make_column(all, place, repair.type);
     }
@@ -356,7 +379,7 @@ class Growth {
 
   Columns& tree_;
   const Survey& survey_;
-  const std::uint64_t values_min_;
+  const std::uint64_t values_min_, table_rows_;
   std::size_t leaves_left_;
   const std::set<std::string, std::less<>> ignored_, named_objects_;
   std::size_t successors_ = 0;
@@ -378,12 +401,13 @@ std::optional<Columns> with_some_fields(const Columns& tree, const Survey& surve
 }
 
 // The announcement may add `leaves` leaves, and so may the schemas together.
-void adopt_known_types(Columns& tree, const Survey& survey, std::size_t leaves, Successors successors) {
+void adopt_known_types(Columns& tree, const Survey& survey, std::size_t leaves, Successors successors,
+                       SchemaOf origin) {
   if (const auto& announced = survey.announcement())
     adopt_announced(tree, survey.open_decimals().sized(announced->payload, tree), leaves, successors);
   for (const Column& schema : survey.schemas()) {
     follow_renames(tree, schema);  // first, or a renamed field would get an automatic column too
-    adopt_schema(tree, schema, leaves, successors);
+    adopt_schema(tree, schema, leaves, successors, origin);
   }
 }
 
@@ -461,9 +485,8 @@ Columns with_frequent_fields(const Columns& tree, const Survey& survey, std::uin
   }
 }
 
-}  // namespace
-
-Columns infer_columns(const Columns& current, const Survey& survey) {
+// `table_rows` is 0 unless the survey is of the whole table.
+Columns infer(const Columns& current, const Survey& survey, SchemaOf origin, std::uint64_t table_rows) {
   Columns start = next_tree(current);
   start.automatic = true;
   if (start.rules < survey.rules()) {
@@ -487,8 +510,9 @@ Columns infer_columns(const Columns& current, const Survey& survey) {
     for (std::uint64_t values_min = 1;; values_min *= 2) {
       Columns next = start;
       const std::size_t schema_leaves = has_types ? 2 * kLeavesMax / values_min : 0;
-      adopt_known_types(next, survey, schema_leaves, successors);
-      Growth(next, survey, {.values_min = values_min, .successors = successors}).run();
+      adopt_known_types(next, survey, schema_leaves, successors, origin);
+      Growth(next, survey, {.values_min = values_min, .successors = successors, .table_rows = table_rows})
+          .run();
       apply_overrides(next);
       replace_instead_of_renaming(next, current);
 
@@ -507,6 +531,16 @@ Columns infer_columns(const Columns& current, const Survey& survey) {
   return current;
 }
 
+}  // namespace
+
+Columns infer_columns(const Columns& current, const Survey& survey) {
+  return infer(current, survey, SchemaOf::window, 0);
+}
+
+bool is_outnumbered(std::uint64_t values, std::uint64_t misfits, std::uint64_t rows) {
+  return values * kRowsPerFrequentValue < rows && misfits >= frequent_values_min(rows);
+}
+
 Columns follow_schemas(const Columns& current, const Survey& survey) {
   if (survey.rules() == TreeRules::v1 || survey.schemas().empty() || !current.is_tree()) return current;
   Columns next = next_tree(current);
@@ -522,11 +556,9 @@ Columns without_absent_fields(const Columns& columns, const Survey& survey) {
 }
 
 Columns infer_from_table(const Columns& current, const Survey& survey, std::optional<std::uint64_t> rows) {
-  constexpr std::uint64_t kRowsPerFrequentValue = 100;
   Columns next = next_tree(current);
-  if (rows)
-    next = with_frequent_fields(next, survey, std::max<std::uint64_t>(*rows / kRowsPerFrequentValue, 2));
-  if (is_same_tree(next, current)) next = infer_columns(current, survey);
+  if (rows) next = with_frequent_fields(next, survey, frequent_values_min(*rows));
+  if (is_same_tree(next, current)) next = infer(current, survey, SchemaOf::older_rows, rows.value_or(0));
   if (next.revision == current.revision) return current;
 
   hide_new_columns(next, current.revision);

@@ -1,6 +1,7 @@
 #include "lake/schema_misfits.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "lake/successors.h"
 #include "lake/typed/conversion.h"
@@ -63,13 +64,13 @@ std::optional<Column> type_for_misfit(const Column& leaf, const JsonValue& value
   return is_time ? std::optional(schema_leaf(ColumnType::timestamp)) : std::nullopt;
 }
 
-// Returns the type that inference would give a guessed leaf with these misfits. A `double` stays: it may hold
-// decoded fractions, of which `held` knows nothing.
+// Returns the type that inference would give a guessed leaf with these misfits.
 std::optional<ColumnType> wider_guess(const Column& leaf, ValueKinds misfits) {
   using enum ColumnType;
   if (leaf.type == date && misfits.has(ValueKind::instant)) return timestamp;
   const ValueKinds numbers = misfits & kNumbers;
-  if (leaf.type != int64 || numbers.within(kinds_held_by(leaf))) return std::nullopt;
+  if ((leaf.type != int64 && leaf.type != float64) || numbers.within(kinds_held_by(leaf)))
+    return std::nullopt;
   return number_type(leaf.inferred->held | numbers);
 }
 
@@ -123,6 +124,29 @@ void add_text_siblings_if_they_fit(Columns& tree, const Trial& trial) {
   Columns with_text = tree;
   add_text_siblings(with_text, with_text, [&trial](const Column& one) { return trial.has_misfits(one); });
   if (fits_once_promoted(with_text)) tree = std::move(with_text);
+}
+
+bool mark_fields_to_widen(std::vector<Column>& siblings, const Trial& trial) {
+  bool marked = false;
+  for (std::size_t first = 0; first < siblings.size(); ++first) {
+    if (siblings[first].replaces != 0) continue;
+    Column& leaf = innermost(siblings[chain_end(siblings, first)]);
+    marked = mark_fields_to_widen(leaf.fields, trial) || marked;
+    if (!trial.widened(leaf)) continue;
+
+    // The successors too, so that the name stays hidden when one of them takes it.
+    each_in_chain(siblings, first,
+                  [&marked](Column& one) { marked = !std::exchange(one.lacks_values, true) || marked; });
+  }
+  return marked;
+}
+
+// Returns whether the survey had no room to tell some keys apart, one of which may have got a column from its
+// other values.
+bool has_uncounted_keys(const Shape& shape) {
+  const auto has_some = [](const auto& member) { return has_uncounted_keys(member.second); };
+  return shape.further_members || (shape.elements && has_uncounted_keys(*shape.elements)) ||
+         std::ranges::any_of(shape.members, has_some);
 }
 
 Trial trial_of(const Columns& tree, TrialConversion convert_window) {
@@ -180,7 +204,8 @@ Columns with_room_for_misfits(const Columns& current, const Columns& inferred, c
   const bool is_changed = inferred.revision != current.revision;
   const auto disagrees = [&](const Column& schema) { return disagrees_with_schema(inferred, schema.fields); };
   const bool is_unchecked =
-      ((is_changed && survey.values() > 0) || !survey.complete()) && has_types_from_schemas(inferred);
+      !survey.complete() || (is_changed && survey.values() > 0 &&
+                             (has_types_from_schemas(inferred) || has_uncounted_keys(survey.root())));
   if (!survey.may_have_misfits() && !is_unchecked && std::ranges::none_of(survey.schemas(), disagrees))
     return inferred;
 
@@ -191,6 +216,11 @@ Columns with_room_for_misfits(const Columns& current, const Columns& inferred, c
   return is_same_tree(next, inferred) ? inferred : next;
 }
 
+bool mark_columns_without_room(Columns& tree, TrialConversion convert_window) {
+  if (!tree.automatic || room_for_successors(tree) > 0) return false;
+  return mark_fields_to_widen(tree, trial_of(tree, convert_window));
+}
+
 Columns with_room_for_older_rows(const Columns& current, const Trial& trial) {
   if (!current.automatic || current.rules == TreeRules::v1) return current;
   Columns next = next_tree(current);
@@ -199,6 +229,7 @@ Columns with_room_for_older_rows(const Columns& current, const Trial& trial) {
   } else {
     add_text_siblings_if_they_fit(next, trial);
   }
+  if (room_for_successors(next) == 0) mark_fields_to_widen(next, trial);
   return !is_same_tree(next, current) && validate_columns(next) ? next : current;
 }
 

@@ -36,8 +36,7 @@ Columns with_text_siblings(const Columns& current, MisfitsOf stored) {
 Columns promote_successors(const Columns& current, FunctionRef<bool(const Column& successor)> is_filled) {
   Columns next = next_tree(current);
   const bool promoted = promote_in(next, is_filled);
-  const bool may_show = !promoted || room_for_successors(current) > 0;
-  const bool shown = may_show && show_filled_columns(next, is_filled);
+  const bool shown = room_for_successors(current) > 0 && show_filled_columns(next, is_filled);
   if (!shown && !promoted) return current;
 
   remove_idle_text_siblings(next);

@@ -15,7 +15,7 @@ namespace {
 constexpr std::size_t kPathsMax = 65'536;
 // The payload itself cannot be a map. If it has too many keys, the most frequent get the columns.
 constexpr std::size_t kRootKeysMax = 8'192;
-// The first keys of an object have this much room once a wide one may have taken all of kStructKeysMax.
+// The keys of ordinary objects have this much room once wide ones may have taken all of kStructKeysMax.
 constexpr std::size_t kKeysAfterStraysMax = 4 * kStructKeysMax;
 constexpr std::size_t kSchemasMax = 256, kSchemaColumnsMax = 65'536;
 
@@ -28,6 +28,15 @@ void merge_part(std::unique_ptr<Shape>& part, const std::unique_ptr<Shape>& othe
 void skip_value(JsonScanner& scanner) {
   JsonValue skipped;
   scanner.value(skipped);
+}
+
+// `scanner` is before the value of the key at `position`.
+bool is_in_ordinary_object(JsonScanner scanner, std::size_t position) {
+  for (JsonValue key; position < kOrdinaryKeysMax; ++position) {
+    skip_value(scanner);
+    if (!scanner.next_field(key)) return true;
+  }
+  return false;
 }
 
 // Returns `column` if it has fields or its values are checked, and otherwise null.
@@ -174,10 +183,9 @@ bool Survey::add_value(JsonScanner& scanner, Shape& shape, int depth) {
 }
 
 void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
-  const std::size_t keys_max = depth == 0 ? kRootKeysMax : kStructKeysMax;
-  const bool is_map_already = shape.column != nullptr && shape.column->type == ColumnType::map;
-  const std::size_t first_keys_max =
-      depth > 0 && shape.has_wide_objects && !is_map_already ? kKeysAfterStraysMax : keys_max;
+  std::size_t keys_max = depth == 0 ? kRootKeysMax : kStructKeysMax;
+  bool may_get_more_room = shape.has_wide_objects && depth > 0 &&
+                           (shape.column == nullptr || shape.column->type != ColumnType::map);
 
   StringArena unescaped;
   const std::size_t first_open = open_members_.size();
@@ -186,8 +194,12 @@ void Survey::add_members(JsonScanner& scanner, Shape& shape, int depth) {
   scanner.enter_object();
   for (JsonValue key; scanner.next_field(key); ++position) {
     const auto text = key.escaped ? view_of(key, unescaped) : key.unquoted();
-    Shape* member =
-        text ? member_of(shape, *text, position < kOrdinaryKeysMax ? first_keys_max : keys_max) : nullptr;
+    if (may_get_more_room && text && shape.members.size() >= keys_max && !shape.members.contains(*text)) {
+      may_get_more_room = false;
+      if (is_in_ordinary_object(scanner, position)) keys_max = kKeysAfterStraysMax;
+    }
+
+    Shape* member = text ? member_of(shape, *text, keys_max) : nullptr;
     if (member == nullptr) {
       skip_value(scanner);
       continue;

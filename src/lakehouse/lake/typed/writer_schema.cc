@@ -4,7 +4,9 @@
 #include <ranges>
 #include <set>
 
+#include "base/strings.h"
 #include "json/pointer.h"
+#include "lake/successors.h"
 #include "lake/typed/conversion.h"
 #include "lake/typed/tree_edits.h"
 
@@ -58,26 +60,52 @@ void add_handover(Column& column, Handover handover, bool is_taker) {
     column.handovers.push_back(std::move(handover));
 }
 
+// In a tree, a tag can end with this and the id of the schema from which its column has its name. That tells
+// an older version of the schema from a newer one.
+constexpr char kNamedBy = '@';
+
+std::string tag_of(const Column& column) {
+  return column.inferred ? column.inferred->tag.substr(0, column.inferred->tag.find(kNamedBy)) : "";
+}
+
+// Returns 0 if that is not known. Requires an automatic column.
+int naming_schema(const Column& column) {
+  const std::string_view tag = column.inferred->tag;
+  const std::size_t at = tag.find(kNamedBy);
+  return at != tag.npos ? to_number<int>(tag.substr(at + 1)).value_or(0) : 0;
+}
+
+// Returns whether the chain that begins with `fields[first]` can go on as the column of `wanted`.
+bool can_continue_as(std::span<const Column> fields, std::size_t first, const Column& wanted) {
+  const Column& last = fields[chain_end(fields, first)];
+  if (!last.inferred || fields[first].inferred->aliases.size() == kAliasesMax) return false;
+  if (last.has_type_from(TypeSource::declaration)) return true;
+  return last.is_leaf() && wanted.is_leaf() ? common_type(last, wanted).has_value()
+                                            : last.type == wanted.type;
+}
+
 class SchemaAdoption {
  public:
   struct Rules {
     std::size_t successors = 0;  // how many may be added
     bool is_announced = false;
     int schema_id = 0;
+    SchemaOf origin = SchemaOf::window;
   };
   SchemaAdoption(Columns& tree, std::size_t& leaves_left, const Rules& rules)
       : tree_(tree),
         leaves_left_(leaves_left),
         successors_left_(rules.successors),
         is_announced_(rules.is_announced),
-        schema_id_(rules.schema_id) {}
+        schema_id_(rules.schema_id),
+        origin_(rules.origin) {}
 
   // `depth` is that of the fields; the top-level ones have 1.
   void adopt_fields(std::vector<Column>& fields, std::span<const Column> wanted, int depth) {
     Pointers own;
     for (const Column& field : wanted) own.insert(field.pointer);
     const ChainsByTag tags = chains_by_tag(fields);
-    rename_fields_with_reused_keys(fields, wanted, tags, own, depth);
+    if (tree_.rules != TreeRules::v1) follow_tags(fields, wanted, tags, own, depth);
     ChainsByPointer chains = chains_by_pointer(fields);
 
     for (const Column& field : wanted) {
@@ -107,13 +135,14 @@ class SchemaAdoption {
  private:
   using Pointers = std::set<std::string_view>;
   using ChainsByTag = std::map<std::string, std::size_t>;
+  using Moves = std::map<std::string, std::size_t>;  // a key of this schema, and the chain that is to read it
 
   // Of the chains with one tag, the newest counts.
   static ChainsByTag chains_by_tag(std::span<const Column> fields) {
     ChainsByTag chains;
     for (std::size_t i = 0; i < fields.size(); ++i)
       if (fields[i].replaces == 0 && fields[i].inferred && !fields[i].inferred->tag.empty())
-        chains[fields[i].inferred->tag] = i;
+        chains[tag_of(fields[i])] = i;
     return chains;
   }
 
@@ -178,10 +207,11 @@ class SchemaAdoption {
     const std::string& pointer = fields[found->second].pointer;
     const std::string& tag = wanted.inferred->tag;
     const auto& known = fields[found->second].inferred;
-    const bool has_other_tag =
-        tree_.rules != TreeRules::v1 && known && !tag.empty() && !known->tag.empty() && known->tag != tag;
-    if (!known || pointer == wanted.pointer || !(own.contains(pointer) || has_other_tag))
-      return found->second;
+    const bool has_other_tag = tree_.rules != TreeRules::v1 && known && !tag.empty() && !known->tag.empty() &&
+                               tag_of(fields[found->second]) != tag;
+    const bool has_both_keys =
+        own.contains(pointer) && !precedes_handover(fields[found->second], pointer, own);
+    if (!known || pointer == wanted.pointer || !(has_both_keys || has_other_tag)) return found->second;
     if (tree_.rules != TreeRules::v1) {
       const Handover handover{wanted.pointer, pointer, schema_id_};
       each_in_chain(fields, found->second, [&](Column& column) { add_handover(column, handover, false); });
@@ -205,49 +235,160 @@ class SchemaAdoption {
       // The alias of a field that was renamed before `column` took its key does not mean `column`.
       const Handover* taken = handover_of(column, column.pointer, true);
       if (!column.inferred || (taken != nullptr && taken->renamed_to == wanted.pointer)) continue;
-      const bool is_named = (!names.tag.empty() && column.inferred->tag == names.tag) ||
+      const bool is_named = (!names.tag.empty() && tag_of(column) == names.tag && !is_older_than(column)) ||
                             std::ranges::count(names.aliases, column.pointer) > 0;
       if (!is_named || is_own(column.pointer) || std::ranges::any_of(column.inferred->aliases, is_own))
         continue;
+      if (!can_continue_as(fields, first, wanted)) continue;
 
-      const Column& last = fields[chain_end(fields, first)];
-      const bool holds = last.has_type_from(TypeSource::declaration) ||
-                         (last.is_leaf() && wanted.is_leaf() ? common_type(last, wanted).has_value()
-                                                             : last.type == wanted.type);
-      if (!last.inferred || !holds || !add_alias(fields, first, std::string(column.pointer))) continue;
-
-      const auto text = text_sibling_of(fields, column);
-      fields[first].name.clear();
-      fields[first].name = name_for_key(key_of(wanted), fields, depth == 1, tree_.rules);
-      each_in_chain(fields, first, [&](Column& one) { one.pointer = wanted.pointer; });
-      if (text) {
-        fields[*text].pointer = wanted.pointer;
-        fields[*text].name = name_for(fields[first].name, fields, depth == 1, suffix_for(fields[*text]));
-      }
+      rename_chains(fields, {{wanted.pointer, first}}, depth);
       return first;
     }
     return std::nullopt;
   }
 
-  // One version of a schema can rename a field and give its key to a new one, which only their tags show.
-  // Once the column is renamed, find_by_pointer() hands the key over as if that had taken two versions.
-  void rename_fields_with_reused_keys(std::vector<Column>& fields, std::span<const Column> wanted,
-                                      const ChainsByTag& tags, const Pointers& own, int depth) const {
-    if (tree_.rules == TreeRules::v1) return;
-    for (const Column& field : wanted) {
-      const auto tagged = tags.find(field.inferred->tag);
-      if (tagged == tags.end() || fields[tagged->second].pointer == field.pointer) continue;
-
-      const auto taker = std::ranges::find(wanted, fields[tagged->second].pointer, &Column::pointer);
-      if (taker == wanted.end() || taker->inferred->tag.empty() || tags.contains(taker->inferred->tag))
-        continue;
-      if (field.pointer.size() > kPointerBytesMax || chains_by_pointer(fields).contains(field.pointer))
-        continue;
-
-      Pointers others = own;
-      others.erase(taker->pointer);
-      rename_former_field(fields, {tagged->second}, field, others, depth);
+  // The former pointers become aliases. All names are given up first, because the chains may exchange them.
+  void rename_chains(std::vector<Column>& fields, const Moves& moves, int depth) const {
+    std::map<std::size_t, std::size_t> text_siblings;
+    for (const std::size_t first : moves | std::views::values) {
+      if (const auto text = text_sibling_of(fields, fields[first])) text_siblings[first] = *text;
+      fields[first].name.clear();
     }
+    for (const std::size_t text : text_siblings | std::views::values) fields[text].name.clear();
+
+    for (const auto& [pointer, first] : moves) {
+      add_alias(fields, first, std::string(fields[first].pointer));
+      each_in_chain(fields, first, [&](Column& one) {
+        one.pointer = pointer;
+        if (one.inferred) one.inferred->tag = named_by_this_schema(tag_of(one));
+      });
+      fields[first].name = name_for_key(key_of(fields[first]), fields, depth == 1, tree_.rules);
+    }
+
+    for (const auto& [first, text] : text_siblings) {
+      fields[text].pointer = fields[first].pointer;
+      fields[text].name = name_for(fields[first].name, fields, depth == 1, suffix_for(fields[text]));
+    }
+  }
+
+  std::string named_by_this_schema(const std::string& tag) const {
+    const bool is_recorded = !tag.empty() && schema_id_ > 0 && tree_.rules != TreeRules::v1;
+    return is_recorded ? tag + kNamedBy + std::to_string(schema_id_) : tag;
+  }
+
+  bool precedes_naming_of(const Column& column) const {
+    return schema_id_ > 0 && column.inferred && schema_id_ < naming_schema(column);
+  }
+  // Returns whether this is an older version than the one that named the automatic `column`. Without ids, the
+  // version that a window brings counts as the newer one.
+  bool is_older_than(const Column& column) const {
+    if (schema_id_ > 0 && naming_schema(column) > 0) return precedes_naming_of(column);
+    return origin_ == SchemaOf::older_rows && column.since < tree_.revision;
+  }
+
+  // Lets each chain read the key that its tag has in this schema, even if another chain has that key in other
+  // versions. Where that would leave two chains with one pointer, the fields are found by their names.
+  void follow_tags(std::vector<Column>& fields, std::span<const Column> wanted, const ChainsByTag& tags,
+                   const Pointers& own, int depth) {
+    Moves former_keys, new_keys;
+    Pointers of_new_fields;
+    for (const Column& field : wanted) {
+      if (field.inferred->tag.empty() || field.pointer.size() > kPointerBytesMax) continue;
+      const auto tagged = tags.find(field.inferred->tag);
+      if (tagged == tags.end()) {
+        of_new_fields.insert(field.pointer);
+        continue;
+      }
+
+      const Column& column = fields[tagged->second];
+      const std::vector<std::string>& aliases = column.inferred->aliases;
+      const auto reads_too = [&](const std::string& alias) {
+        return own.contains(alias) && !follows_handover(column, alias, own);
+      };
+      if (column.pointer == field.pointer || std::ranges::contains(aliases, field.pointer)) {
+        if (precedes_naming_of(column)) correct_handover(fields, column, field.pointer, own);
+      } else if (can_continue_as(fields, tagged->second, field) && std::ranges::none_of(aliases, reads_too)) {
+        (is_older_than(column) ? former_keys : new_keys)[field.pointer] = tagged->second;
+      }
+    }
+
+    if (!former_keys.empty()) take_former_keys(fields, std::move(former_keys), own);
+    if (!new_keys.empty()) take_new_keys(fields, std::move(new_keys), of_new_fields, own, depth);
+  }
+
+  // For a schema that is older than the names of these chains.
+  void take_former_keys(std::vector<Column>& fields, Moves moves, const Pointers& own) {
+    const ChainsByPointer chains = chains_by_pointer(fields);
+    const auto is_blocked = [&](const Moves::value_type& move) {
+      const Column& column = fields[move.second];
+      if (own.contains(column.pointer) && !moves.contains(column.pointer)) return true;
+      const auto taken = chains.find(move.first);
+      if (taken == chains.end()) return false;
+
+      const Column& taker = fields[taken->second];
+      return taker.pointer != move.first || handover_of(taker, move.first, true) != nullptr ||
+             !precedes_naming_of(taker) || !precedes_naming_of(column);
+    };
+    while (std::erase_if(moves, is_blocked) > 0) continue;
+
+    for (const auto& [key, first] : moves) {
+      add_alias(fields, first, key);
+      if (origin_ == SchemaOf::older_rows && fields[first].since < tree_.revision) {
+        tree_.fill_before = tree_.revision;
+        fields[first].lacks_values = true;
+      }
+
+      const auto taken = chains.find(key);
+      if (taken == chains.end()) continue;
+
+      const std::string& present = fields[first].pointer;
+      const Handover handover{key, own.contains(present) ? "" : present, schema_id_ + 1};
+      each_in_chain(fields, first, [&](Column& one) { add_handover(one, handover, false); });
+      each_in_chain(fields, taken->second, [&](Column& one) { add_handover(one, handover, true); });
+    }
+  }
+
+  // For a schema that is newer than the names of these chains. A new field gets its side of a handover from
+  // link_handovers().
+  void take_new_keys(std::vector<Column>& fields, Moves moves, const Pointers& of_new_fields,
+                     const Pointers& own, int depth) const {
+    const ChainsByPointer chains = chains_by_pointer(fields);
+    const auto is_blocked = [&](const Moves::value_type& move) {
+      const std::string& former = fields[move.second].pointer;
+      if (own.contains(former) && !moves.contains(former) && !of_new_fields.contains(former)) return true;
+      const auto taken = chains.find(move.first);
+      if (taken == chains.end()) return false;
+
+      // Without a naming schema, older objects may have the rows of this version under their names.
+      const Column& giver = fields[taken->second];
+      return giver.pointer != move.first ||
+             !std::ranges::contains(moves | std::views::values, taken->second) || schema_id_ == 0 ||
+             naming_schema(giver) == 0 || naming_schema(fields[move.second]) == 0;
+    };
+    while (std::erase_if(moves, is_blocked) > 0) continue;
+
+    for (const auto& [key, first] : moves) {
+      const Handover handover{fields[first].pointer, chains.contains(key) ? "" : key, schema_id_};
+      if (!own.contains(handover.pointer)) continue;
+      each_in_chain(fields, first, [&](Column& one) { add_handover(one, handover, false); });
+      if (const auto taker = moves.find(handover.pointer); taker != moves.end())
+        each_in_chain(fields, taker->second, [&](Column& one) { add_handover(one, handover, true); });
+    }
+    rename_chains(fields, moves, depth);
+  }
+
+  // The first schema of a handover is only known to lie between two versions. This one, in which `key` means
+  // `column`, may lie there too.
+  void correct_handover(std::vector<Column>& fields, const Column& column, const std::string& key,
+                        const Pointers& own) const {
+    const bool is_taker = precedes_handover(column, key, own);
+    if (!is_taker && !follows_handover(column, key, own)) return;
+    const int former = handover_of(column, key, is_taker)->first_schema;
+    const int corrected = is_taker ? schema_id_ : std::max(former, schema_id_ + 1);
+
+    for (Column& sibling : fields)
+      for (Handover& handover : sibling.handovers)
+        if (handover.pointer == key && handover.first_schema == former) handover.first_schema = corrected;
   }
 
   static bool add_alias(std::vector<Column>& fields, std::size_t first, const std::string& alias) {
@@ -305,7 +446,20 @@ class SchemaAdoption {
     return schema_union(have, wanted);
   }
 
+  // No survey sees decoded values, so a guessed number type must allow for all that the schema can bring. A
+  // successor would otherwise drop them: a `long` the fractions, and a `double` the integers beyond 2^53.
+  void expect_decoded_numbers(Column& have, const Column& wanted) {
+    if (!have.has_type_from(TypeSource::values) || is_announced_ || tree_.rules == TreeRules::v1) return;
+    if (have.type == ColumnType::float64 && !is_integer(wanted))
+      have.inferred->held = have.inferred->held | ValueKinds::of({ValueKind::real});
+    if (have.type == ColumnType::int64 && wanted.type == ColumnType::int64) {
+      have.inferred->source = TypeSource::schema;
+      refill_misfits(tree_);
+    }
+  }
+
   std::optional<Column> adopt_leaf(Column& have, const Column& wanted) {
+    expect_decoded_numbers(have, wanted);
     auto type = common_type(have, wanted);
     if (have.type == ColumnType::date && wanted.type == ColumnType::timestamp && tree_.rules != TreeRules::v1)
       type = schema_leaf(ColumnType::timestamp);
@@ -343,7 +497,8 @@ class SchemaAdoption {
                   .type = is_leaf && !wanted.is_leaf() ? ColumnType::json : wanted.type,
                   .precision = wanted.precision,
                   .scale = wanted.scale,
-                  .inferred = Inferred{.source = TypeSource::schema, .tag = wanted.inferred->tag}};
+                  .inferred = Inferred{.source = TypeSource::schema,
+                                       .tag = named_by_this_schema(wanted.inferred->tag)}};
 
     if (is_leaf) {
       column.inferred->needs_schema = needs_schema(column);
@@ -362,6 +517,7 @@ class SchemaAdoption {
   std::size_t successors_left_;
   const bool is_announced_;
   const int schema_id_;
+  const SchemaOf origin_;
 };
 
 // Follows `pointer` through the fields of `schema` or their aliases. Returns the field, and its present
@@ -481,9 +637,10 @@ Column schema_union(Column one, const Column& other) {
   return one;
 }
 
-void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors) {
-  SchemaAdoption(tree, leaves_left,
-                 {.successors = successors == Successors::yes ? SIZE_MAX : 0, .schema_id = schema.id})
+void adopt_schema(Columns& tree, const Column& schema, std::size_t& leaves_left, Successors successors,
+                  SchemaOf origin) {
+  const std::size_t room = successors == Successors::yes ? room_for_successors(tree) : 0;
+  SchemaAdoption(tree, leaves_left, {.successors = room, .schema_id = schema.id, .origin = origin})
       .adopt_fields(tree, schema.fields, 1);
 }
 
@@ -494,14 +651,11 @@ void follow_renames(Columns& tree, const Column& schema) {
 }
 
 void adopt_announced(Columns& tree, const Column& payload, std::size_t leaves_max, Successors successors) {
-  std::size_t waiting = 0;
-  each_column(tree, [&waiting](const Column& column) { waiting += column.replaces != 0 ? 1 : 0; });
-  const bool may_add = successors == Successors::yes && waiting < kSuccessorsMax;
+  const std::size_t room = successors == Successors::yes ? room_for_successors(tree) : 0;
 
   // The announcement is there in every window, so what finds no room now is taken once there is some.
   std::size_t leaves_left = std::min(leaves_max, kLeavesMax - std::min(kLeavesMax, count_leaves(tree)));
-  SchemaAdoption(tree, leaves_left,
-                 {.successors = may_add ? kSuccessorsMax - waiting : 0, .is_announced = true})
+  SchemaAdoption(tree, leaves_left, {.successors = room, .is_announced = true})
       .adopt_fields(tree, payload.fields, 1);
 }
 

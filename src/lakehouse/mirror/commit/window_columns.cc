@@ -91,14 +91,18 @@ Task<WindowColumns> infer_window_columns(QueueContext& context, Lease& lease, co
   if (!inferred) co_return std::unexpected(RunStop{QueueState::failed, inferred.error().what});
   if (inferred->revision == declared.revision) co_return *std::move(inferred);
 
-  if (schema_bytes() > kKeptSchemaBytesMax) {
+  // A column that waited for a wider type would lack values under its name, so that has twice the room.
+  const bool widens =
+      std::max(lake::newest_successor_since(*inferred), inferred->refill_before) == inferred->revision;
+  const int room = widens ? 2 : 1;
+  if (schema_bytes() > room * kKeptSchemaBytesMax) {
     warn_about_columns(context, wait_for_snapshots("new columns", kKeptSchemaBytesMax));
     co_return lake::with_any_key_omitted(declared);
   }
 
   const RowValue tree_bytes = co_await read_row_value(context, lease, std::string(kTreeBytesKey));
   if (!tree_bytes) co_return std::unexpected(tree_bytes.error());
-  if (to_number<std::int64_t>(tree_bytes->value_or("0")).value_or(0) > kTenantTreeBytesMax) {
+  if (to_number<std::int64_t>(tree_bytes->value_or("0")).value_or(0) > room * kTenantTreeBytesMax) {
     warn_about_columns(context,
                        fmt::format("new columns wait, because those of the tenant's tables take more than "
                                    "{} MiB; drop columns, or the tables of deleted queues",
@@ -123,14 +127,19 @@ Task<WindowColumns> keep_columns_whole(QueueContext& context, const Committed& p
 
   lake::Columns marked = columns;
   if (lake::has_successors(columns)) {
-    const auto count = [&] { return Result<Misfits>(misfits_of(plan, decoder, columns)); };
-    const auto misfits = co_await on_builder(context.sink, count);
-    if (!misfits) co_return std::unexpected(RunStop{QueueState::failed, misfits.error().what});
-
     if (marked == pointer.columns) marked = lake::next_tree(marked);
-    const auto in_window = [&misfits](int id) { return misfits->count_of(id); };
-    const auto stored = [&pointer](int id) { return pointer.misfits.count_of(id); };
-    lacks_values = lake::mark_lacking_columns(marked, in_window, stored) || lacks_values;
+    const auto mark = [&, stored_misfits = pointer.misfits] {
+      const Misfits misfits = misfits_of(plan, decoder, columns);
+      const auto in_window = [&misfits](int id) { return misfits.count_of(id); };
+      const auto stored = [&stored_misfits](int id) { return stored_misfits.count_of(id); };
+      const auto convert = [&](lake::Extractor& extractor) { convert_on_trial(plan, decoder, extractor); };
+
+      const bool is_replaced = lake::mark_lacking_columns(marked, in_window, stored);
+      return Result<bool>(lake::mark_columns_without_room(marked, convert) || is_replaced);
+    };
+    const auto is_marked = co_await on_builder(context.sink, mark);
+    if (!is_marked) co_return std::unexpected(RunStop{QueueState::failed, is_marked.error().what});
+    lacks_values = lacks_values || *is_marked;
   }
   if (!lacks_values) co_return columns;
 
