@@ -27,6 +27,7 @@ queen_add_module(lake
   typed/survey.cc
   typed/tree_edits.cc
   parquet/bounds.cc
+  parquet/dictionary_splice.cc
   parquet/footer.cc
   parquet/footer_size.cc
   parquet/headers.cc

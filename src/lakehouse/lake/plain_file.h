@@ -23,7 +23,9 @@ struct LeafCell;
 
 struct PlainSchema {
   std::vector<Column> columns;  // with their field ids
-  // The id of a binary column whose values ascend, and which no query reads.
+  // The columns from this position on are read by no query.
+  std::size_t first_hidden = SIZE_MAX;
+  // The id of a hidden binary column whose values ascend, and which has no NULL.
   int sorted_by = 0;
   Codec codec = Codec::zstd;
 };
@@ -52,6 +54,23 @@ class PlainReader {
   // Replaces `row` with the cells of the row `index`, leaf by leaf. They are valid until the next call, whose
   // index must be higher.
   virtual Status read(std::uint64_t index, std::vector<LeafCell>& row) = 0;
+};
+
+// Finds values in the column by which a file is sorted.
+class SortedColumn {
+ public:
+  struct Place {
+    std::uint64_t row = 0;  // the first whose value is not lower, or else the number of rows
+    bool is_equal = false;
+  };
+
+  // `file` must outlive the result.
+  static Result<std::unique_ptr<SortedColumn>> open(BytesView file, int id);
+  virtual ~SortedColumn() = default;
+
+  virtual std::uint64_t rows() const = 0;
+  // `value` is not lower than that of the call before.
+  virtual Result<Place> find(BytesView value) = 0;
 };
 
 // Consecutive rows of one input.

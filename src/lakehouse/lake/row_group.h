@@ -39,6 +39,9 @@ Result<std::vector<RowGroup>> read_row_groups(BytesView tail, std::uint64_t obje
 // Thread-safe. Errors: corrupt.
 Status check_footer_memory(BytesView tail, std::uint64_t memory_bytes_max);
 
+// With `json`, a record's payload is only its JSON value, which is not checked, and it has no identity.
+enum class RecordParts : bool { all, json };
+
 // Holds one page per column, and checks the checksums of the pages that have one. Not thread-safe.
 class RowCursor {
  public:
@@ -53,6 +56,7 @@ class RowCursor {
 // `bytes` is the range of `group` and must outlive the cursor. Pages that need more than `memory_bytes_max`,
 // or 1 GiB, are corrupt. Errors: as RowCursor::next().
 Result<std::unique_ptr<RowCursor>> open_row_group(const RowGroup& group, BytesView bytes,
-                                                  std::uint64_t memory_bytes_max = UINT64_MAX);
+                                                  std::uint64_t memory_bytes_max = UINT64_MAX,
+                                                  RecordParts parts = RecordParts::all);
 
 }  // namespace queen::lake

@@ -72,7 +72,7 @@ SortedChanges::SortedChanges(Workspace& work)
     : work_(work),
       hash_seed_(work.context.sink.random.secret()),
       buffer_(work.bounds().latest_block_bytes, hash_seed_) {
-  merge_.emplace(runs_, 1, hash_seed_);
+  merge_.emplace(runs_, HeldRun(), 1, hash_seed_);
 }
 
 Task<Outcome<void>> SortedChanges::collect(const Backlog& backlog, const OpenErasures& erasures,
@@ -86,18 +86,21 @@ Task<Outcome<void>> SortedChanges::collect(const Backlog& backlog, const OpenEra
     if (is_due && !erasures.covers(record.partition, record.ts)) reader.read(record, add);
   };
 
+  const auto parts = shapes.kind() == RowKind::source ? lake::RecordParts::json : lake::RecordParts::all;
   for (const sink::LiveFile& file : backlog.files)
-    if (const auto scanned = co_await scan(file.object, take); !scanned) co_return scanned;
-  if (const auto ended = co_await end_run(/*is_last=*/true); !ended) co_return ended;
+    if (const auto scanned = co_await scan(file.object, parts, take); !scanned) co_return scanned;
 
-  const std::uint64_t read_bytes = work_.run_bytes() / 4 / runs_.size();
-  merge_.emplace(std::move(runs_), read_bytes, hash_seed_);
-  co_return {};
+  const std::uint64_t read_bytes = work_.run_bytes() / 4 / (runs_.size() + 1);
+  co_return co_await work_.run([&](std::uint64_t) {
+    merge_.emplace(std::move(runs_), buffer_.take_sorted(), read_bytes, hash_seed_);
+    return Result<bool>(true);
+  });
 }
 
-Task<Outcome<void>> SortedChanges::scan(const sink::ManifestObject& object, Take take) {
+Task<Outcome<void>> SortedChanges::scan(const sink::ManifestObject& object, lake::RecordParts parts,
+                                        Take take) {
   const sink::SinkContext& sink = work_.context.sink;
-  sink::FileScan file(object, sink::download_bytes_max(sink.unit, sink.node));
+  sink::FileScan file(object, sink::download_bytes_max(sink.unit, sink.node), parts);
   std::shared_ptr<const Bytes> fetched;
   bool is_at_end = false;
 
@@ -131,7 +134,7 @@ Task<Outcome<void>> SortedChanges::scan(const sink::ManifestObject& object, Take
     }
 
     Outcome<void> done = co_await work_.run(read_some);
-    if (done && buffer_.memory_bytes() >= work_.run_bytes()) done = co_await end_run(/*is_last=*/false);
+    if (done && buffer_.memory_bytes() >= work_.run_bytes()) done = co_await store_run();
     if (!done) co_return done;
   }
 
@@ -139,17 +142,12 @@ Task<Outcome<void>> SortedChanges::scan(const sink::ManifestObject& object, Take
   co_return stopped_by(sink::cannot_read(object.key, "its SHA-256 differs from the manifest"));
 }
 
-Task<Outcome<void>> SortedChanges::end_run(bool is_last) {
+Task<Outcome<void>> SortedChanges::store_run() {
   SortedRun run;
   const auto sorted = co_await work_.run([&](std::uint64_t bytes) { return buffer_.drain_into(run, bytes); });
   if (!sorted) co_return sorted;
 
   runs_.push_back(std::move(run.blocks));
-  if (is_last) {
-    last_run_ = std::move(run.content);
-    co_return {};
-  }
-
   const auto name = co_await work_.upload(ObjectKind::run, std::move(run.content));
   if (!name) co_return std::unexpected(name.error());
   run_keys_.push_back(work_.key_of(*name));
@@ -158,11 +156,6 @@ Task<Outcome<void>> SortedChanges::end_run(bool is_last) {
 
 Task<Outcome<void>> SortedChanges::fetch() {
   const RunMerge::Wanted wanted = *merge_->wanted();
-  if (wanted.run == run_keys_.size()) {
-    merge_->supply(last_run_.substr(wanted.range.position, wanted.range.bytes));
-    co_return {};
-  }
-
   auto bytes = co_await work_.download_range(run_keys_[wanted.run], wanted.range);
   if (!bytes) co_return std::unexpected(std::move(bytes.error()));
   merge_->supply(*std::move(bytes));

@@ -4,6 +4,7 @@
 // merged or rewritten the files since.
 #pragma once
 
+#include "lake/row_group.h"
 #include "latest/situation.h"
 #include "latest/workspace.h"
 #include "latest_format/change_reader.h"
@@ -45,15 +46,14 @@ class SortedChanges {
 
  private:
   using Take = FunctionRef<void(const lake::Record&)>;
-  Task<Outcome<void>> scan(const sink::ManifestObject& object, Take take);
-  Task<Outcome<void>> end_run(bool is_last);
+  Task<Outcome<void>> scan(const sink::ManifestObject& object, lake::RecordParts parts, Take take);
+  Task<Outcome<void>> store_run();
 
   Workspace& work_;
   const std::uint64_t hash_seed_;
   ChangeBuffer buffer_;
   std::vector<std::vector<RunBlock>> runs_;
   std::vector<std::string> run_keys_;
-  Bytes last_run_;
   std::optional<RunMerge> merge_;
 };
 

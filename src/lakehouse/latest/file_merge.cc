@@ -1,5 +1,7 @@
 #include "latest/file_merge.h"
 
+#include <algorithm>
+
 #include "base/invariant.h"
 
 namespace queen::latest {
@@ -8,18 +10,32 @@ Status FileMerge::open() {
   is_open_ = true;
   if (parts_.file.empty()) return {};
 
-  auto labels = RowDecoder::open(parts_.layout, parts_.file,
-                                 parts_.is_removed ? RowDecoder::Part::labels : RowDecoder::Part::keys);
+  auto keys = lake::SortedColumn::open(parts_.file, kRowKeyFieldId);
+  if (!keys) return std::move(keys).error();
+  keys_ = *std::move(keys);
+  old_rows_ = keys_->rows();
+  if (!parts_.is_removed) return {};
+
+  auto labels = RowDecoder::open(parts_.layout, parts_.file, RowDecoder::Part::labels);
   if (!labels) return std::move(labels).error();
-  old_rows_ = labels_.emplace(*std::move(labels)).rows();
-  return next_old_row();
+  labels_.emplace(*std::move(labels));
+  return {};
 }
 
-Status FileMerge::next_old_row() {
-  if (old_index_ == old_rows_) return {};
-  const auto row = labels_->read(old_index_);
-  if (!row) return row.error();
-  old_row_ = *row;
+// Keeps those before `end` that are not removed.
+Status FileMerge::keep_old_rows(std::uint64_t end) {
+  if (!labels_) {
+    add_run(kOldInput, old_index_, end - old_index_);
+    old_index_ = end;
+  }
+
+  for (; old_index_ < end; ++old_index_) {
+    const auto row = labels_->read(old_index_);
+    if (!row) return row.error();
+    const bool is_removed = parts_.is_removed(*row);
+    has_changed_ = has_changed_ || is_removed;
+    add_run(kOldInput, old_index_, is_removed ? 0 : 1);
+  }
   return {};
 }
 
@@ -39,23 +55,19 @@ Result<bool> FileMerge::step(std::uint64_t bytes) {
     if (parts_.changes.is_fetch_due()) return true;
     const Change* change = *next != nullptr && (!parts_.end || (*next)->key < *parts_.end) ? *next : nullptr;
 
-    // The old rows before the change, or all that are left.
-    if (change == nullptr && !parts_.is_removed) add_run(kOldInput, old_index_, old_rows_ - old_index_);
-    if (change == nullptr && !parts_.is_removed) old_index_ = old_rows_;
-    while (old_index_ < old_rows_ && (change == nullptr || old_row_.key < change->key)) {
-      done += kBytesOfAKey;
-      if (done > bytes) return false;
-      const bool is_removed = parts_.is_removed && parts_.is_removed(old_row_);
-      has_changed_ = has_changed_ || is_removed;
-      add_run(kOldInput, old_index_++, is_removed ? 0 : 1);
-      if (const Status read = next_old_row(); !read) return read.error();
-    }
+    Result<lake::SortedColumn::Place> place = lake::SortedColumn::Place{.row = old_rows_};
+    if (change != nullptr && keys_) place = keys_->find(change->key);
+    if (!place) return place.error();
+    INVARIANT(place->row >= old_index_, "a change is for row {}, which has been passed", place->row);
+
+    const std::uint64_t end = std::min(place->row, old_index_ + 1 + bytes / kBytesOfAKey);
+    done += kBytesOfAKey * (end - old_index_);
+    if (const Status kept = keep_old_rows(end); !kept) return kept.error();
+    if (end < place->row) return false;
 
     is_done_ = change == nullptr;
     if (is_done_) return true;
-
-    const bool replaces = old_index_ < old_rows_ && old_row_.key == change->key;
-    if (const Status applied = apply(*change, replaces); !applied) return applied.error();
+    if (const Status applied = apply(*change, place->is_equal); !applied) return applied.error();
     done += sizeof(Change) + change->fields.size() + change->payload.size();
     parts_.changes.pop();
   }
@@ -68,7 +80,7 @@ Status FileMerge::apply(const Change& change, bool replaces) {
   if (!change.is_delete && !is_removed(change)) {
     Change row = change;
     Bytes storage;
-    if (!change.unchanged.empty() && replaces && !is_removed(old_row_)) {
+    if (!change.unchanged.empty() && replaces) {
       if (!whole_rows_) {
         auto decoder = RowDecoder::open(parts_.layout, parts_.file, RowDecoder::Part::whole);
         if (!decoder) return std::move(decoder).error();
@@ -76,7 +88,7 @@ Status FileMerge::apply(const Change& change, bool replaces) {
       }
       const auto before = whole_rows_->read(old_index_);
       if (!before) return before.error();
-      row = completed(change, *before, storage);
+      if (!is_removed(*before)) row = completed(change, *before, storage);
     }
 
     if (!delta_) {
@@ -92,7 +104,7 @@ Status FileMerge::apply(const Change& change, bool replaces) {
   if (!replaces) return {};
   has_changed_ = true;
   ++old_index_;
-  return next_old_row();
+  return {};
 }
 
 void FileMerge::add_run(std::uint32_t input, std::uint64_t first, std::uint64_t rows) {

@@ -1,6 +1,6 @@
 // Merges sorted changes into one file of rows. No I/O; not thread-safe.
 //
-// It walks the file's keys beside the changes. The new rows go to a file of their own, the *delta*, and the
+// It looks up the changes among the file's keys. The new rows go to a file of their own, the *delta*, and the
 // result is a list of runs of rows, from which lake::Splice makes the new file without looking at the
 // unchanged ones:
 //
@@ -51,16 +51,16 @@ class FileMerge {
 
  private:
   Status open();
-  Status next_old_row();
+  Status keep_old_rows(std::uint64_t end);
   Status apply(const Change& change, bool replaces);
   void add_run(std::uint32_t input, std::uint64_t first, std::uint64_t rows);
 
   const Parts parts_;
   bool is_open_ = false, is_done_ = false, has_changed_ = false;
 
+  std::unique_ptr<lake::SortedColumn> keys_;
   std::optional<RowDecoder> labels_, whole_rows_;
   std::uint64_t old_rows_ = 0, old_index_ = 0;
-  Change old_row_;  // at `old_index_`, if that is below `old_rows_`
 
   std::unique_ptr<lake::PlainWriter> delta_;
   MergedRows merged_;

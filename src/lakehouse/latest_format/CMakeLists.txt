@@ -11,6 +11,8 @@ queen_add_module(latest_format
 target_link_libraries(queen_latest_format
   PUBLIC queen_sink_format queen_machine
   PRIVATE queen_crypto zstd::libzstd)
+# As in lake/.
+target_compile_options(queen_latest_format PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(latest_format

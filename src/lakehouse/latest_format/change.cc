@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cstring>
 
 #include "json/reader.h"
 #include "json/writer.h"
@@ -10,8 +11,19 @@
 namespace queen::latest {
 namespace {
 
-constexpr std::array kChangeTexts{&Change::partition,      &Change::fields,  &Change::unchanged,
-                                  &Change::transaction_id, &Change::payload, &Change::decoded_key};
+constexpr std::array kChangeTexts{&Change::key,        &Change::partition,      &Change::fields,
+                                  &Change::unchanged,  &Change::transaction_id, &Change::payload,
+                                  &Change::decoded_key};
+
+// An encoded change is this, and then its texts. Only the process that wrote it reads it.
+struct ChangeHead {
+  Position position;
+  std::int64_t ts = 0;
+  std::uint64_t gen = 0, offset = 0;
+  std::array<std::uint32_t, kChangeTexts.size()> text_bytes = {};
+  std::uint32_t schema = 0, has_schema = 0, is_delete = 0;
+};
+static_assert(std::has_unique_object_representations_v<ChangeHead>, "padding would be stored");
 
 JsonValue json_value_of(BytesView text) {
   JsonValue value;
@@ -28,35 +40,40 @@ std::vector<std::string> names_in(BytesView array) {
 
 }  // namespace
 
-void append_change(Bytes& out, const Change& change) {
-  append_sized32(out, change.key);
-  for (const std::uint64_t number : {change.position.first, change.position.second, change.position.third,
-                                     static_cast<std::uint64_t>(change.ts), change.gen, change.offset})
-    append_le(out, number);
+std::size_t encoded_bytes(const Change& change) {
+  std::size_t bytes = sizeof(ChangeHead);
+  for (const auto text : kChangeTexts) bytes += (change.*text).size();
+  return bytes;
+}
 
-  append_le<std::uint8_t>(out, change.is_delete ? 1 : 0);
-  append_le<std::uint8_t>(out, change.schema ? 1 : 0);
-  append_le(out, change.schema.value_or(0));
-  for (const auto text : kChangeTexts) append_sized32(out, change.*text);
+void append_change(Bytes& out, const Change& change) {
+  ChangeHead head{.position = change.position,
+                  .ts = change.ts,
+                  .gen = change.gen,
+                  .offset = change.offset,
+                  .schema = change.schema.value_or(0),
+                  .has_schema = change.schema ? 1U : 0U,
+                  .is_delete = change.is_delete ? 1U : 0U};
+  for (std::size_t i = 0; i < kChangeTexts.size(); ++i)
+    head.text_bytes[i] = static_cast<std::uint32_t>((change.*kChangeTexts[i]).size());
+
+  out.append(reinterpret_cast<const char*>(&head), sizeof head);
+  for (const auto text : kChangeTexts)
+    if (!(change.*text).empty()) out += change.*text;
 }
 
 Change read_change(ByteReader& in) {
-  Change change{.key = in.sized32()};
-  for (std::uint64_t* number : {&change.position.first, &change.position.second, &change.position.third})
-    *number = in.le<std::uint64_t>();
-  change.ts = in.le<std::int64_t>();
-  change.gen = in.le<std::uint64_t>();
-  change.offset = in.le<std::uint64_t>();
+  ChangeHead head;
+  if (const BytesView bytes = in.take(sizeof head); in.ok()) std::memcpy(&head, bytes.data(), sizeof head);
 
-  change.is_delete = in.boolean();
-  const bool has_schema = in.boolean();
-  if (const auto schema = in.le<std::uint32_t>(); has_schema) change.schema = schema;
-  for (const auto text : kChangeTexts) change.*text = in.sized32();
+  Change change{.position = head.position,
+                .is_delete = head.is_delete != 0,
+                .ts = head.ts,
+                .gen = head.gen,
+                .offset = head.offset};
+  if (head.has_schema != 0) change.schema = head.schema;
+  for (std::size_t i = 0; i < kChangeTexts.size(); ++i) change.*kChangeTexts[i] = in.take(head.text_bytes[i]);
   return change;
-}
-
-BytesView key_of_change(BytesView encoded) {
-  return ByteReader(encoded).sized32();
 }
 
 Change completed(Change later, const Change& earlier, Bytes& storage) {

@@ -39,11 +39,11 @@ struct Change {
   BytesView transaction_id = {}, payload = {}, decoded_key = {};
 };
 
+// Returns how many bytes append_change() writes.
+std::size_t encoded_bytes(const Change& change);
 void append_change(Bytes& out, const Change& change);
 // Reads what append_change() has written.
 Change read_change(ByteReader& in);
-// Returns the key of the change at the start of `encoded`.
-BytesView key_of_change(BytesView encoded);
 
 // Returns `later` with the values that it leaves unchanged, as far as `earlier` has them. The result borrows
 // from `later` and `storage`.

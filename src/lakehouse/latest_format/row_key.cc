@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "base/ids.h"
 #include "base/strings.h"
 #include "s3/digests.h"
 
@@ -11,7 +12,7 @@ namespace queen::latest {
 namespace {
 
 constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = 0x20, kNumberTag = 0x30,
-               kTextTag = 0x40, kNestedTag = 0x50;
+               kTextTag = 0x40, kUuidTag = 0x41, kNestedTag = 0x50;
 
 constexpr std::size_t kTextBytesMax = 96, kKeptTextBytes = 64, kDigestDigits = 40;
 static_assert(kKeptTextBytes + kDigestDigits > kTextBytesMax, "a shortened text would equal a whole one");
@@ -116,13 +117,17 @@ void append_key_part(Bytes& key, const JsonValue& value) {
 }
 
 void append_key_text(Bytes& key, BytesView text) {
-  append_text_part(key, kTextTag, text);
+  const auto uuid = Uuid::parse(text);
+  if (!uuid || !std::ranges::equal(uuid->text(), text)) return append_text_part(key, kTextTag, text);
+  key += kUuidTag;
+  key += uuid->view();
 }
 
 BytesView key_part(BytesView key, std::size_t index) {
   for (; !key.empty(); --index) {
     const std::size_t size = key.front() < kIntegerTag    ? 1
                              : key.front() == kIntegerTag ? 1 + sizeof(std::uint64_t)
+                             : key.front() == kUuidTag    ? 1 + sizeof(Uuid)
                                                           : std::min(key.find('\0'), key.size()) + 1;
     if (index == 0) return key.substr(0, size);
     key.remove_prefix(std::min(size, key.size()));

@@ -7,6 +7,7 @@
 //   20 and 8 bytes        an integer of 64 bits, big-endian with the sign bit inverted; also 7.0 and 7e0
 //   30, text and 00       any other number, as its digits and exponent in one spelling
 //   40, text and 00       a string, with 01 01 for 00 and 01 02 for 01
+//   41 and 16 bytes       a string that is a UUID in lower case
 //   50, digest and 00     an array or an object
 //
 // A key is one such *part* for each of its values. Text above 96 bytes is cut to 64, and followed by a

@@ -119,7 +119,7 @@ Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec) {
   columns.insert(columns.end(), layout.typed_.begin(), layout.typed_.end());
   columns.push_back(lake::misfits_column());
   if (is_message && shape.message_columns) std::ranges::move(message_columns(), std::back_inserter(columns));
-  layout.visible_ = columns.size();
+  layout.schema_.first_hidden = columns.size();
 
   if (is_message) {
     columns.push_back(plain_column("_queen_decoded_key", string, lake::kDecodedKeyFieldId));
@@ -139,7 +139,7 @@ Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec) {
 
 std::vector<Column> RowLayout::visible(bool shows_misfits) const {
   std::vector<Column> columns(schema_.columns.begin(),
-                              schema_.columns.begin() + static_cast<std::ptrdiff_t>(visible_));
+                              schema_.columns.begin() + static_cast<std::ptrdiff_t>(schema_.first_hidden));
   if (kind_ != RowKind::message && !shows_misfits && !typed_.empty()) columns.pop_back();
   return columns;
 }

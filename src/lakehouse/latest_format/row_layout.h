@@ -42,7 +42,6 @@ class RowLayout {
   RowKind kind_ = RowKind::message;
   lake::Columns typed_;
   lake::PlainSchema schema_;
-  std::size_t visible_ = 0;
 };
 
 // `layout` outlives each of these classes. They are not thread-safe.

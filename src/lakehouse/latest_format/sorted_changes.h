@@ -1,8 +1,9 @@
 // Sorts any number of changes by key, in bounded memory.
 //
-// A ChangeBuffer sorts those that it holds into a *run* of compressed blocks. The caller stores each run, and
-// a RunMerge then reads all of them a few blocks at a time, and gives the last change of each key. So a
-// backlog is merged into each file once, however long it is. Neither does I/O, and neither is thread-safe.
+// A ChangeBuffer sorts those that it holds into a *run*. The caller stores each run but the last as
+// compressed blocks. A RunMerge then reads all of them a few blocks at a time, and gives the last change of
+// each key. So a backlog is merged into each file once, however long it is. Neither does I/O, and neither is
+// thread-safe.
 #pragma once
 
 #include <cstdint>
@@ -25,15 +26,23 @@ struct SortedRun {
   std::vector<RunBlock> blocks = {};
 };
 
+// A run that stays in memory.
+struct HeldRun {
+  std::vector<Bytes> chunks = {};
+  std::vector<BytesView> changes = {};  // in order; they borrow from the chunks
+};
+
 class ChangeBuffer {
  public:
   ChangeBuffer(std::uint64_t block_bytes, std::uint64_t hash_seed)
       : block_bytes_(block_bytes), hash_seed_(hash_seed) {}
 
   void add(const Change& change);
-  bool empty() const { return entries_.empty(); }
+  bool empty() const { return entries_.empty() && sorted_.changes.empty(); }
   std::uint64_t memory_bytes() const { return bytes_ + entries_.size() * sizeof(Entry); }
 
+  // Returns all changes, and leaves the buffer empty.
+  HeldRun take_sorted();
   // Moves about `bytes` of the changes to `run`, in order. Returns true once all are there, and the buffer is
   // empty. Add none in between. Errors: unavailable.
   Result<bool> drain_into(SortedRun& run, std::uint64_t bytes);
@@ -49,8 +58,11 @@ class ChangeBuffer {
   std::vector<Bytes> chunks_;  // none grows beyond its capacity, so entries can borrow from them
   std::vector<Entry> entries_;
   std::uint64_t bytes_ = 0;
-  Bytes scratch_, block_;
-  std::optional<std::size_t> drained_;  // unset until the entries are sorted
+
+  // While it is drained.
+  HeldRun sorted_;
+  std::size_t drained_ = 0;
+  Bytes block_, compressed_;
 };
 
 class RunMerge {
@@ -60,8 +72,9 @@ class RunMerge {
     s3::ByteRange range;
   };
 
-  // It asks for about `read_bytes` of a run at a time.
-  RunMerge(std::vector<std::vector<RunBlock>> runs, std::uint64_t read_bytes, std::uint64_t hash_seed);
+  // It asks for about `read_bytes` of a stored run at a time.
+  RunMerge(std::vector<std::vector<RunBlock>> stored, HeldRun held, std::uint64_t read_bytes,
+           std::uint64_t hash_seed);
 
   // Returns the change with the lowest key, which is valid until pop(). Returns null at the end, and while
   // something is wanted(). Errors: corrupt.
@@ -84,11 +97,14 @@ class RunMerge {
   };
 
   Status advance(std::size_t run);
+  Status read_block(std::size_t run);
   void take(const Cursor& cursor);
   bool comes_later(std::size_t one, std::size_t other) const;
 
   const std::uint64_t read_bytes_, hash_seed_;
-  std::vector<Cursor> cursors_;
+  const HeldRun held_;
+  std::size_t next_held_ = 0;
+  std::vector<Cursor> cursors_;       // the last is that of `held_`
   std::vector<std::size_t> heap_;     // the cursors that have a change
   std::vector<std::size_t> to_move_;  // those that must advance first
   std::optional<Wanted> wanted_;

@@ -60,8 +60,8 @@ void RecordDigest::add(const RecordDigest& other) {
   hash += other.hash;
 }
 
-FileScan::FileScan(const ManifestObject& object, std::uint64_t memory_bytes_max)
-    : object_(object), memory_bytes_max_(memory_bytes_max) {
+FileScan::FileScan(const ManifestObject& object, std::uint64_t memory_bytes_max, lake::RecordParts parts)
+    : object_(object), memory_bytes_max_(memory_bytes_max), parts_(parts) {
   const bool whole = object.bytes <= kScanRangeBytes || !object.key.ends_with(".parquet");
   wanted_ = whole ? s3::ByteRange{0, std::max<std::uint64_t>(object.bytes, 1)}
                   : s3::ByteRange{object.bytes - kScanTailBytes, kScanTailBytes};
@@ -131,7 +131,10 @@ Result<const lake::Record*> FileScan::next() {
       const auto record = cursor_->next();
       if (!record) return record.error();
       if (*record != nullptr) {
-        digest_.add(**record);
+        if (parts_ == lake::RecordParts::all)
+          digest_.add(**record);
+        else
+          ++digest_.count;
         if (digest_.count % kHashEveryRecords == 0)
           hash_more(kHashEveryRecords * (64 + (*record)->payload.size()));
         return *record;
@@ -158,7 +161,7 @@ Status FileScan::open_next_group() {
 
   const BytesView bytes =
       BytesView(*buffer_).substr(group.position - (buffer_end_ - buffer_->size()), group.bytes);
-  auto cursor = lake::open_row_group(group, bytes, memory_bytes_max_);
+  auto cursor = lake::open_row_group(group, bytes, memory_bytes_max_, parts_);
   if (!cursor) return std::move(cursor).error();
   cursor_ = *std::move(cursor);
   ++next_group_;

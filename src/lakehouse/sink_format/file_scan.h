@@ -27,8 +27,10 @@ struct RecordDigest {
 class FileScan {
  public:
   // Prepares to read `object`, which must outlive the scan; its key's extension gives the format. An object
-  // that needs more than `memory_bytes_max` to decode counts as corrupt.
-  FileScan(const ManifestObject& object, std::uint64_t memory_bytes_max);
+  // that needs more than `memory_bytes_max` to decode counts as corrupt. Unless `parts` is all, the
+  // digest has only the number of records.
+  FileScan(const ManifestObject& object, std::uint64_t memory_bytes_max,
+           lake::RecordParts parts = lake::RecordParts::all);
 
   // Returns the byte range of the object that the caller must download and pass to supply() before reading
   // can continue, if any.
@@ -59,6 +61,7 @@ class FileScan {
 
   const ManifestObject& object_;
   const std::uint64_t memory_bytes_max_;
+  const lake::RecordParts parts_;
   std::optional<s3::ByteRange> wanted_;
   bool opened_ = false;
   // The Parquet footer, kept to be hashed last. Empty if the whole object was downloaded at once.

@@ -4,6 +4,7 @@
 #include <arrow/io/memory.h>
 #include <parquet/column_reader.h>
 #include <parquet/column_writer.h>
+#include <parquet/exception.h>
 #include <parquet/file_reader.h>
 #include <parquet/file_writer.h>
 
@@ -20,6 +21,12 @@ namespace queen::lake {
 
 // How many cells of a leaf are decoded or encoded in one call of libparquet.
 inline constexpr std::size_t kPlainBatchCells = 4096;
+
+template <class T>
+T value_or_throw(arrow::Result<T> result) {
+  if (!result.ok()) throw parquet::ParquetStatusException(result.status());
+  return std::move(result).ValueUnsafe();
+}
 
 struct PlainOutput {
   explicit PlainOutput(const PlainSchema& schema);

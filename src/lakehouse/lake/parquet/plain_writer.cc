@@ -1,18 +1,14 @@
 #include <arrow/memory_pool.h>
 #include <parquet/exception.h>
 
+#include <utility>
+
 #include "lake/parquet/exceptions.h"
 #include "lake/parquet/plain_leaves.h"
 #include "lake/parquet/schema.h"
 
 namespace queen::lake {
 namespace {
-
-template <class T>
-T value_or_throw(arrow::Result<T> result) {
-  if (!result.ok()) throw parquet::ParquetStatusException(result.status());
-  return std::move(result).ValueUnsafe();
-}
 
 // These files are written again and again, so the encodings are those that are quick in both directions. A
 // dictionary is given up early, because only one of few values makes a query faster.
@@ -42,9 +38,12 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
   for (int i = 0; i < schema.num_columns(); ++i) {
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const parquet::Type::type type = column.physical_type();
-    if (column.schema_node()->field_id() == plain.sorted_by) {
-      builder.disable_dictionary(column.path())->encoding(column.path(), parquet::Encoding::DELTA_BYTE_ARRAY);
+    if (std::cmp_greater_equal(schema.group_node()->FieldIndex(*schema.GetColumnRoot(i)),
+                               plain.first_hidden)) {
       builder.disable_statistics(column.path());
+      if (column.schema_node()->field_id() == plain.sorted_by)
+        builder.disable_dictionary(column.path())
+            ->encoding(column.path(), parquet::Encoding::DELTA_BYTE_ARRAY);
     } else if (type == parquet::Type::INT32 || type == parquet::Type::INT64) {
       builder.disable_dictionary(column.path());
       builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);

@@ -206,7 +206,7 @@ BytesView bytes_or_empty(const Cell& cell) {
 class GroupCursor final : public RowCursor {
  public:
   // Throws if the group is damaged.
-  GroupCursor(const RowGroup& group, BytesView bytes, std::int64_t memory_bytes_max)
+  GroupCursor(const RowGroup& group, BytesView bytes, std::int64_t memory_bytes_max, RecordParts parts)
       : pool_(memory_bytes_max),
         credit_{2 * compression::kSharedAllowance, 2 * memory_bytes_max},
         rows_left_(group.rows) {
@@ -215,6 +215,7 @@ class GroupCursor final : public RowCursor {
       for (int id = first_id; id <= last_id; ++id) columns.emplace_back(open_field(group, bytes, id));
     };
     add(fixed_, kPartitionFieldId, kPayloadFieldId);
+    if (parts == RecordParts::json) return;
     if (group.has_field(kMessageIdFieldId)) add(identity_, kMessageIdFieldId, kIncarnationFieldId);
     if (!group.has_field(kKeyFieldId)) return;
     add(message_, kKeyFieldId, kTimestampFieldId);
@@ -467,13 +468,13 @@ Result<std::vector<RowGroup>> read_row_groups(BytesView tail, std::uint64_t obje
 }
 
 Result<std::unique_ptr<RowCursor>> open_row_group(const RowGroup& group, BytesView bytes,
-                                                  std::uint64_t memory_bytes_max) {
+                                                  std::uint64_t memory_bytes_max, RecordParts parts) {
   if (group.rows > kRowGroupRowsMax)
     return Error{Errc::corrupt,
                  fmt::format("a row group has {} rows; the limit is {}", group.rows, kRowGroupRowsMax)};
   const auto limit = static_cast<std::int64_t>(std::min<std::uint64_t>(memory_bytes_max, kReaderBytesMax));
   return catch_parquet(Errc::corrupt, [&]() -> Result<std::unique_ptr<RowCursor>> {
-    return std::unique_ptr<RowCursor>(std::make_unique<GroupCursor>(group, bytes, limit));
+    return std::unique_ptr<RowCursor>(std::make_unique<GroupCursor>(group, bytes, limit, parts));
   });
 }
 

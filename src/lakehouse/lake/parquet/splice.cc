@@ -6,6 +6,7 @@
 #include <algorithm>
 
 #include "base/invariant.h"
+#include "lake/parquet/dictionary_splice.h"
 #include "lake/parquet/exceptions.h"
 #include "lake/parquet/plain_leaves.h"
 
@@ -139,8 +140,7 @@ class LeafwiseSplice final : public Splice {
     return catch_parquet(Errc::corrupt, [&]() -> Result<bool> {
       for (std::uint64_t done = 0; done < bytes;) {
         if (!leaf_ && next_leaf_ == group_.num_columns()) return true;
-        if (!leaf_) begin_leaf();
-        done += copy_some_rows();
+        done += leaf_ ? copy_some_rows() : begin_leaf();
       }
       return false;
     });
@@ -152,13 +152,24 @@ class LeafwiseSplice final : public Splice {
   }
 
  private:
-  void begin_leaf() {
+  // Returns about how many bytes it has copied, which is all or none of the leaf.
+  std::uint64_t begin_leaf() {
     ColumnReaders readers;
-    for (const auto& input : inputs_) readers.push_back(input->RowGroup(0)->Column(next_leaf_));
+    const auto open_readers = [&](parquet::ExposedEncoding encoding) {
+      readers.clear();
+      for (const auto& input : inputs_)
+        readers.push_back(input->RowGroup(0)->ColumnWithExposeEncoding(next_leaf_, encoding));
+    };
     parquet::ColumnWriter& writer = *group_.NextColumn();
-    leaf_ = make_leaf<TypedLeafSplice, LeafSplice>(*writer.descr(), readers, writer);
+
+    open_readers(parquet::ExposedEncoding::DICTIONARY);
+    if (!splice_by_dictionary(readers, runs_, writer)) {
+      open_readers(parquet::ExposedEncoding::NO_ENCODING);
+      leaf_ = make_leaf<TypedLeafSplice, LeafSplice>(*writer.descr(), readers, writer);
+      run_ = 0;
+    }
     ++next_leaf_;
-    run_ = 0;
+    return sizeof(std::int64_t) * static_cast<std::uint64_t>(writer.rows_written());
   }
 
   // Goes on with the current run, or with the rows that its input skips before it.

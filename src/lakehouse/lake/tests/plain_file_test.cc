@@ -209,7 +209,60 @@ TEST(PlainFile, RunsMaySpanBatchesAndPages) {
   generator.string_bytes_max = 300;
   generator.large_string_odds = 10'000;
   const std::vector<Column> columns{column(1, string), column(2, int64), column(3, binary)};
-  check_splice(generator, {.columns = columns, .sorted_by = 3}, 14'000);
+  check_splice(generator, {.columns = columns, .first_hidden = 2, .sorted_by = 3}, 14'000);
+}
+
+TEST(PlainFile, FewDistinctStringsMaySpanBatches) {
+  Generator generator(3);
+  generator.string_bytes_max = 3;
+  generator.large_string_odds = UINT64_MAX;
+  check_splice(generator, {.columns = {column(1, string), column(2, structure, {column(3, json)})}}, 14'000);
+}
+
+Bytes file_of_strings(const PlainSchema& schema, const std::vector<std::string>& strings) {
+  std::vector<Row> rows;
+  rows.reserve(strings.size());
+  for (const BytesView text : strings) rows.push_back({{.leaf = 0, .definition = 1, .value = text}});
+  return written(schema, rows);
+}
+
+// Snappy stores a short string that does not repeat as it is.
+TEST(PlainFile, ASpliceKeepsNothingOfTheRowsThatItSkips) {
+  const PlainSchema schema{.columns = {column(1, string)}, .codec = Codec::snappy};
+  const Bytes file = file_of_strings(schema, {"Ankara", "Oslo", "Lima", "Zagreb", "Oslo"});
+  ASSERT_TRUE(file.contains("Lima"));
+
+  const BytesView inputs[] = {file};
+  const auto splice =
+      Splice::open(schema, inputs, {{.first = 0, .rows = 2}, {.first = 4, .rows = 1}}).value();
+  ASSERT_TRUE(splice->step(UINT64_MAX).value());
+  const Bytes spliced = splice->finish().value();
+  EXPECT_FALSE(spliced.contains("Lima") || spliced.contains("Zagreb"));
+
+  const ColumnStatistics bounds = summarize_plain_file(spliced, schema.columns).value().columns.at(0);
+  EXPECT_EQ(bounds.lower_bound, "Ankara");
+  EXPECT_EQ(bounds.upper_bound, "Oslo");
+}
+
+TEST(PlainFile, FindsValuesInTheSortedColumn) {
+  constexpr std::uint64_t kRows = 10'000;
+  const auto text_of = [](std::uint64_t number) { return fmt::format("{:05}", number); };
+  std::vector<std::string> odd;
+  odd.reserve(kRows);
+  for (std::uint64_t row = 0; row < kRows; ++row) odd.push_back(text_of(2 * row + 1));
+  const Bytes file =
+      file_of_strings({.columns = {column(1, binary)}, .first_hidden = 0, .sorted_by = 1}, odd);
+
+  Generator generator(4);
+  for (const std::uint64_t gap_max : {3U, 100U, 15'000U}) {
+    const auto sorted = SortedColumn::open(file, 1).value();
+    for (std::uint64_t number = 0; number < 3 * kRows; number += generator.below(gap_max)) {
+      const SortedColumn::Place place = sorted->find(text_of(number)).value();
+      ASSERT_EQ(place.row, std::min(number / 2, kRows));
+      ASSERT_EQ(place.is_equal, number % 2 == 1 && number < 2 * kRows);
+    }
+  }
+  EXPECT_EQ(SortedColumn::open(file, 2).error().code, Errc::corrupt);
 }
 
 TEST(PlainFile, ReadsColumnsByIdAndThoseThatItLacksAsNull) {

@@ -10,6 +10,8 @@
 namespace queen::latest::row_key_test {
 namespace {
 
+constexpr const char* kUuid = R"("00010203-0405-0607-0809-0a0b0c0d0eff")";
+
 void expect_ascending(const std::vector<std::string>& values, Bytes (*order_of)(std::string_view)) {
   for (std::size_t i = 1; i < values.size(); ++i)
     EXPECT_LT(order_of(values[i - 1]), order_of(values[i])) << values[i - 1] << " and " << values[i];
@@ -24,6 +26,7 @@ TEST(RowKey, HasItsStoredForm) {
             "40610101010200");
   EXPECT_EQ(key_of(json_string(std::string(97, 'a'))),
             "\x40" + std::string(64, 'a') + "2a2c60fe96afac9151d4bd932fdb45be2c7e175e" + '\0');
+  EXPECT_EQ(hex_lower(key_of(kUuid)), "41000102030405060708090a0b0c0d0eff");
   EXPECT_EQ(key_of("[true]"), std::string("\x50") + "25be74521a7172b849842cb7a27038b917c56b95" + '\0');
 }
 
@@ -44,6 +47,8 @@ TEST(RowKey, IsEqualOnlyForEqualValues) {
                                                       {"1e99999999999"},
                                                       {R"("7")", R"("\u0037")"},
                                                       {R"("")"},
+                                                      {kUuid},
+                                                      {R"("00010203-0405-0607-0809-0A0B0C0D0EFF")"},
                                                       {"null"},
                                                       {R"("null")"},
                                                       {R"("\ud800")"},
@@ -78,7 +83,7 @@ TEST(RowKey, SortsIntegersAndStringsInTheirOrder) {
 
 TEST(RowKey, SplitsIntoItsParts) {
   const std::vector<std::string> parts{
-      "0", R"("a\u0000")", "null", "1.5", "[1]", json_string(std::string(99, 'x')), "true"};
+      "0", R"("a\u0000")", "null", kUuid, "1.5", "[1]", json_string(std::string(99, 'x')), "true"};
   Bytes key;
   for (const std::string& part : parts) key += key_of(part);
 

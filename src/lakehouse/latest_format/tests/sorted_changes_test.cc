@@ -62,11 +62,11 @@ SortedRun drained(ChangeBuffer& buffer, std::uint64_t step_bytes) {
   return run;
 }
 
-Result<Model> merged(const std::vector<SortedRun>& runs, std::uint64_t read_bytes) {
+Result<Model> merged(const std::vector<SortedRun>& runs, HeldRun held, std::uint64_t read_bytes) {
   std::vector<std::vector<RunBlock>> blocks;
   blocks.reserve(runs.size());
   for (const SortedRun& run : runs) blocks.push_back(run.blocks);
-  RunMerge merge(std::move(blocks), read_bytes, kSeed);
+  RunMerge merge(std::move(blocks), std::move(held), read_bytes, kSeed);
 
   for (Model model;;) {
     const auto change = merge.peek();
@@ -98,8 +98,7 @@ TEST(SortedChanges, GiveTheLastChangeOfEachKeyHoweverTheyAreCut) {
       buffer.add(read_change(in));
       if (random() % run_changes == 0) runs.push_back(drained(buffer, 1 + random() % 2000));
     }
-    runs.push_back(drained(buffer, 1));
-    ASSERT_EQ(merged(runs, 1 + random() % 1000).value(), model) << "seed " << seed;
+    ASSERT_EQ(merged(runs, buffer.take_sorted(), 1 + random() % 1000).value(), model) << "seed " << seed;
   }
 }
 
@@ -110,7 +109,7 @@ TEST(SortedChanges, ARunThatWasAlteredIsCorrupt) {
   for (std::size_t i = 0; i < run.content.size(); ++i) {
     SortedRun altered = run;
     altered.content[i] ^= 1;
-    EXPECT_EQ(merged({altered}, 1).error().code, Errc::corrupt);
+    EXPECT_EQ(merged({altered}, {}, 1).error().code, Errc::corrupt);
   }
 }
 
