@@ -43,7 +43,7 @@ IN_BACKGROUND = r"startRedrive|erasePartition"
 # These neither show nor change any of the data that a party has here.
 REACH_NOTHING = (
     r"check(OwnAccess|ErasureSignature)|mintClientToken|retentionHistory|iceberg(.*Namespace|ReportMetrics)|(continue|"
-    r"acknowledge|compact|decode|repair)Lake|getLakeLatest|.*Connector$"
+    r"acknowledge|compact|decode|repair|giveUp)Lake|getLakeLatest|.*Connector$"
 )
 # decodeLakeTable needs a sink with a schema registry. No message has a schema, so nothing connects to it.
 REGISTRY_URL = "http://127.0.0.1:1"
