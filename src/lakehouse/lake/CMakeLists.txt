@@ -27,10 +27,11 @@ queen_add_module(lake
   typed/survey.cc
   typed/tree_edits.cc
   parquet/bounds.cc
-  parquet/dictionary_splice.cc
   parquet/footer.cc
   parquet/footer_size.cc
+  parquet/group_splice.cc
   parquet/headers.cc
+  parquet/leaf_gather.cc
   parquet/plain_reader.cc
   parquet/plain_writer.cc
   parquet/reader.cc

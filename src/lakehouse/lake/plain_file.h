@@ -1,8 +1,9 @@
-// Parquet files with one row group and any tree of optional columns, for tables whose rows are not messages.
+// Parquet files with any tree of optional columns, for tables whose rows are not messages.
 //
 // A PlainWriter makes one from rows of cells, and a PlainReader gives those rows back. A Splice makes one
-// from runs of the rows of others. It works on one leaf at a time and never looks at a row as a whole, so it
-// is the fast way to replace a few rows of a large file.
+// from runs of the rows of others. It copies the bytes of a row group that stays whole. The others it writes
+// one leaf at a time, and never looks at a row as a whole. So it is the fast way to replace a few rows of a
+// large file.
 //
 // Readers are not hardened: check a file's hash first. Each class has a single caller, and must be discarded
 // after an error. Errors: corrupt, unavailable (out of memory).
@@ -28,11 +29,17 @@ struct PlainSchema {
   // The id of a hidden binary column whose values ascend, and which has no NULL.
   int sorted_by = 0;
   Codec codec = Codec::zstd;
+  // Of a new row group. A splice keeps those with half to one and a half times as many.
+  std::uint64_t group_rows = 1 << 20;
 };
+
+// A scratch file is only an input of a splice. It is not compressed, and has no statistics.
+enum class PlainUse : bool { stored, scratch };
 
 class PlainWriter {
  public:
-  static Result<std::unique_ptr<PlainWriter>> open(const PlainSchema& schema);
+  static Result<std::unique_ptr<PlainWriter>> open(const PlainSchema& schema,
+                                                   PlainUse use = PlainUse::stored);
   virtual ~PlainWriter() = default;
 
   // `row` has at least one cell for each leaf, as Extractor gives them. It is copied.
@@ -79,11 +86,16 @@ struct RowRun {
   std::uint64_t first = 0, rows = 0;
 };
 
+// Returns lists with about as many rows each. Requires 0 < `parts` <= the number of rows.
+std::vector<std::vector<RowRun>> split_runs(std::vector<RowRun> runs, std::uint64_t parts);
+// Returns into how many parts of about `target` an amount is split. It stays whole up to half as much again.
+std::uint64_t parts_for(std::uint64_t amount, std::uint64_t target);
+
 class Splice {
  public:
   // `inputs` have exactly this schema, and must outlive the splice. The runs of each input ascend.
   static Result<std::unique_ptr<Splice>> open(const PlainSchema& schema, std::span<const BytesView> inputs,
-                                              std::vector<RowRun> runs);
+                                              std::span<const RowRun> runs);
   virtual ~Splice() = default;
 
   // Copies about `bytes` of values. Returns whether the file is complete.

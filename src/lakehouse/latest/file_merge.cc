@@ -91,8 +91,10 @@ Status FileMerge::apply(const Change& change, bool replaces) {
       if (!is_removed(*before)) row = completed(change, *before, storage);
     }
 
+    // Once the old rows have ended, a delta may become a file as it is.
     if (!delta_) {
-      auto writer = lake::PlainWriter::open(parts_.layout.schema());
+      merged_.delta_use = old_index_ < old_rows_ ? lake::PlainUse::scratch : lake::PlainUse::stored;
+      auto writer = lake::PlainWriter::open(parts_.layout.schema(), merged_.delta_use);
       if (!writer) return std::move(writer).error();
       delta_ = *std::move(writer);
     }
@@ -127,8 +129,15 @@ Result<MergedRows> FileMerge::take_rows() {
     if (!delta) return std::move(delta).error();
     merged.delta = *std::move(delta);
   }
-  merged.estimated_bytes = merged.delta.size() + parts_.file.size() * (merged.rows - new_rows) /
-                                                     std::max<std::uint64_t>(old_rows_, 1);
+
+  // A scratch file is larger than its rows will be, so they count as at most twice the size of old ones.
+  const auto size_of_old = [this](std::uint64_t rows) {
+    return parts_.file.size() * rows / std::max<std::uint64_t>(old_rows_, 1);
+  };
+  merged.estimated_bytes = size_of_old(merged.rows - new_rows) +
+                           (merged.delta_use == lake::PlainUse::stored
+                                ? merged.delta.size()
+                                : std::min<std::uint64_t>(merged.delta.size(), 2 * size_of_old(new_rows)));
   return merged;
 }
 

@@ -21,6 +21,7 @@ inline constexpr std::uint32_t kOldInput = 0, kDeltaInput = 1;
 // Consecutive rows of the result.
 struct MergedRows {
   Bytes delta = {};  // empty if no row is new
+  lake::PlainUse delta_use = lake::PlainUse::stored;
   std::vector<lake::RowRun> runs = {};
   std::uint64_t rows = 0, estimated_bytes = 0;
 };

@@ -7,23 +7,6 @@
 namespace queen::latest {
 namespace {
 
-// Returns `parts` lists with about as many rows each.
-std::vector<std::vector<lake::RowRun>> split_runs(const MergedRows& merged, std::uint64_t parts) {
-  std::vector<std::vector<lake::RowRun>> lists(parts);
-  std::uint64_t part = 0, rows = 0;
-  for (lake::RowRun rest : merged.runs) {
-    while (rest.rows > 0) {
-      const std::uint64_t end = merged.rows * (part + 1) / parts, taken = std::min(rest.rows, end - rows);
-      lists[part].push_back({.input = rest.input, .first = rest.first, .rows = taken});
-      rest.first += taken;
-      rest.rows -= taken;
-      rows += taken;
-      if (rows == end) ++part;
-    }
-  }
-  return lists;
-}
-
 Result<RowFile> describe_rows(const RowLayout& layout, BytesView content) {
   const auto summary = lake::summarize_plain_file(content, layout.visible(false));
   auto keys = RowDecoder::open(layout, content, RowDecoder::Part::keys);
@@ -151,25 +134,24 @@ class RowEditor {
     if (merged->rows == 0) co_return {};
 
     const auto is_new = [](const lake::RowRun& run) { return run.input == kDeltaInput; };
-    if (std::ranges::all_of(merged->runs, is_new)) co_return co_await add_file(std::move(merged->delta));
+    if (merged->delta_use == lake::PlainUse::stored && std::ranges::all_of(merged->runs, is_new))
+      co_return co_await add_file(std::move(merged->delta));
 
     std::vector<BytesView> inputs{old_content};
     if (!merged->delta.empty()) inputs.emplace_back(merged->delta);
-    for (std::vector<lake::RowRun>& runs : split_runs(*merged, files_for(*merged)))
-      if (const auto added = co_await splice(inputs, std::move(runs)); !added) co_return added;
+    const std::uint64_t files = files_for(*merged);
+    for (const auto& runs : lake::split_runs(std::move(merged->runs), files))
+      if (const auto added = co_await splice(inputs, runs); !added) co_return added;
     co_return {};
   }
 
   std::uint64_t files_for(const MergedRows& merged) const {
-    const auto files_of = [](std::uint64_t amount, std::uint64_t target) {
-      return 2 * amount <= 3 * target ? 1 : (amount + target - 1) / target;
-    };
-    return std::min(merged.rows, std::max(files_of(merged.rows, file_rows()),
-                                          files_of(merged.estimated_bytes, work_.file_bytes())));
+    return std::min(merged.rows, std::max(lake::parts_for(merged.rows, file_rows()),
+                                          lake::parts_for(merged.estimated_bytes, work_.file_bytes())));
   }
 
-  Task<Outcome<void>> splice(const std::vector<BytesView>& inputs, std::vector<lake::RowRun> runs) {
-    auto splice = lake::Splice::open(layout_.schema(), inputs, std::move(runs));
+  Task<Outcome<void>> splice(const std::vector<BytesView>& inputs, std::span<const lake::RowRun> runs) {
+    auto splice = lake::Splice::open(layout_.schema(), inputs, runs);
     if (!splice) co_return failed(splice.error().what);
 
     Result<Bytes> content;
@@ -225,7 +207,7 @@ class RowEditor {
     }
 
     const std::vector<BytesView> inputs(contents.begin(), contents.end());
-    co_return co_await splice(inputs, std::move(runs));
+    co_return co_await splice(inputs, runs);
   }
 
   Workspace& work_;
@@ -242,7 +224,7 @@ Task<Outcome<std::vector<RowFile>>> edit_rows(Workspace& work, const Version& ve
                                               const RowEdits& edits) {
   const lake::Codec codec = work.context.sink.unit.kind.codec;
   auto former = RowLayout::of(version.shape.value_or(edits.next.shape), codec);
-  auto next = RowLayout::of(edits.next.shape, codec);
+  auto next = RowLayout::of(edits.next.shape, codec, work.bounds().latest_file_rows);
   if (!former || !next) co_return failed(former ? next.error().what : former.error().what);
 
   RowEditor editor(work, edits, *std::move(former), *std::move(next));

@@ -51,7 +51,7 @@ struct EventFields {
   }
 
   // Unlike a loop over a table, this compiles to comparisons of whole words.
-  JsonValue* find(std::string_view name) {
+  [[gnu::flatten]] JsonValue* find(std::string_view name) {
     if (name == "op") return &op;
     if (name == "table") return &table;
     if (name == "key") return &key;
@@ -67,7 +67,7 @@ struct EventFields {
   }
 
   bool is(char kind) const {
-    return op.kind == JsonKind::string && op.unquoted() == std::string_view(&kind, 1);
+    return op.kind == JsonKind::string && op.unquoted().size() == 1 && op.unquoted().front() == kind;
   }
   bool has_row() const { return (is('c') || is('r') || is('u')) && after.kind == JsonKind::object; }
 

@@ -11,10 +11,8 @@
 namespace queen::latest {
 namespace {
 
-using lake::Cell;
-
-Cell unless_empty(BytesView text) {
-  return text.empty() ? Cell() : Cell(text);
+std::optional<BytesView> unless_empty(BytesView text) {
+  return text.empty() ? std::nullopt : std::optional(text);
 }
 
 }  // namespace
@@ -23,6 +21,17 @@ RowEncoder::RowEncoder(const RowLayout& layout)
     : layout_(layout),
       has_message_columns_(!layout.columns_with({lake::kKeyFieldId}).empty()),
       extractor_(layout.typed(), layout.kind() == RowKind::message ? std::size(lake::kFixedColumnNames) : 0) {
+}
+
+template <class Value>
+void RowEncoder::add(Value value) {
+  row_.emplace_back(next_leaf_++, std::int16_t{1}).value.emplace<Value>(value);
+}
+
+template <class Value>
+void RowEncoder::add(std::optional<Value> value) {
+  if (value) return add(*value);
+  row_.emplace_back(next_leaf_++);
 }
 
 const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
@@ -39,19 +48,13 @@ const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
     if (layout_.kind() == RowKind::source) {
       add(static_cast<std::int64_t>(change.gen));
     } else {
-      add(change.schema ? Cell(std::int64_t{*change.schema}) : Cell());
+      add(std::optional<std::int64_t>(change.schema));
     }
-    add(are_cells_enough ? Cell() : Cell(change.fields));
+    add(are_cells_enough ? std::nullopt : std::optional(change.fields));
   }
 
   add(change.key);
   return row_;
-}
-
-void RowEncoder::add(const Cell& value) {
-  row_.push_back({.leaf = next_leaf_++,
-                  .definition = lake::is_null(value) ? std::int16_t{0} : std::int16_t{1},
-                  .value = value});
 }
 
 void RowEncoder::add_message(const Change& change) {
@@ -67,9 +70,9 @@ void RowEncoder::add_message(const Change& change) {
   next_leaf_ += extractor_.leaves();
 
   if (has_message_columns_) {
-    add(content.key ? Cell(*content.key) : Cell());
-    add(content.binary ? Cell(content.value) : Cell());
-    add(content.timestamp_ms ? Cell(*content.timestamp_ms * kMsUs) : Cell());
+    add(content.key);
+    add(content.binary ? std::optional(content.value) : std::nullopt);
+    add(content.timestamp_ms.transform([](std::int64_t ms) { return ms * kMsUs; }));
     add_headers(content.headers.encoded);
   }
   add(unless_empty(change.decoded_key));
@@ -89,7 +92,7 @@ void RowEncoder::add_headers(BytesView encoded) {
     row_.push_back({.leaf = values,
                     .definition = header.value ? kPresent : std::int16_t{kPresent - 1},
                     .repetition = std::exchange(repetition, 1),
-                    .value = header.value ? Cell(*header.value) : Cell()});
+                    .value = header.value ? lake::Cell(*header.value) : lake::Cell()});
   }
 }
 

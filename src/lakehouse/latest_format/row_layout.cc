@@ -83,6 +83,14 @@ std::vector<Column> message_columns() {
           plain_column("_headers", list, lake::kHeadersFieldId, {header})};
 }
 
+// A refresh encodes only the row groups that it touches. But a query pays for each group, and for each of its
+// leaves in the footer, so a wide file has fewer.
+std::uint64_t group_rows_of(std::span<const Column> columns, std::uint64_t file_rows) {
+  constexpr std::uint64_t kGroupsMax = 6, kUsualChunks = 100;
+  const auto groups = std::clamp<std::uint64_t>(kUsualChunks / lake::count_leaves(columns), 1, kGroupsMax);
+  return (file_rows + groups - 1) / groups;
+}
+
 }  // namespace
 
 Column column_of(const machine::CheckedColumn& column) {
@@ -96,7 +104,7 @@ Column column_of(const machine::CheckedColumn& column) {
                             column.is_array ? lake::schema_list(std::move(type)) : std::move(type));
 }
 
-Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec) {
+Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec, std::uint64_t file_rows) {
   using enum ColumnType;
   RowLayout layout;
   layout.kind_ = shape.kind;
@@ -134,6 +142,7 @@ Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec) {
 
   layout.schema_.sorted_by = kRowKeyFieldId;
   layout.schema_.codec = codec;
+  layout.schema_.group_rows = group_rows_of(columns, file_rows);
   return layout;
 }
 

@@ -26,8 +26,8 @@ inline constexpr int kFirstSourceFieldId = 1000;
 // Immutable.
 class RowLayout {
  public:
-  // Errors: corrupt.
-  static Result<RowLayout> of(const Shape& shape, lake::Codec codec);
+  // `file_rows` is how many a new file has. Errors: corrupt.
+  static Result<RowLayout> of(const Shape& shape, lake::Codec codec, std::uint64_t file_rows = 1 << 20);
 
   RowKind kind() const { return kind_; }
   const lake::PlainSchema& schema() const { return schema_; }
@@ -53,7 +53,10 @@ class RowEncoder {
   const std::vector<lake::LeafCell>& encode(const Change& change);
 
  private:
-  void add(const lake::Cell& value);
+  template <class Value>
+  void add(Value value);
+  template <class Value>
+  void add(std::optional<Value> value);
   void add_message(const Change& change);
   void add_headers(BytesView encoded);
   bool add_fields(const Change& change);

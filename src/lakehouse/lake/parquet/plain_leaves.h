@@ -28,16 +28,27 @@ T value_or_throw(arrow::Result<T> result) {
   return std::move(result).ValueUnsafe();
 }
 
+// How the files of a schema are written.
+struct PlainFormat {
+  explicit PlainFormat(const PlainSchema& schema, PlainUse use = PlainUse::stored);
+
+  std::shared_ptr<parquet::schema::GroupNode> root;
+  parquet::SchemaDescriptor leaves;
+  std::shared_ptr<parquet::WriterProperties> properties;
+};
+
 struct PlainOutput {
-  explicit PlainOutput(const PlainSchema& schema);
-  Bytes finish() const;
+  explicit PlainOutput(const PlainFormat& format);
+  std::shared_ptr<arrow::Buffer> finish() const;
 
   std::shared_ptr<arrow::io::BufferOutputStream> stream;
   std::unique_ptr<parquet::ParquetFileWriter> file;
 };
 
-// Also checks that the file has one row group.
+std::shared_ptr<arrow::io::BufferOutputStream> make_output_stream();
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file);
+
+using GroupReaders = std::vector<std::shared_ptr<parquet::RowGroupReader>>;
 
 // Returns a new Leaf<the Parquet type of `column`>.
 template <template <class> class Leaf, class Base, class... Arguments>

@@ -75,28 +75,26 @@ std::map<int, int> leaves_by_id(const parquet::SchemaDescriptor& schema) {
 
 class LeafwiseReader final : public PlainReader {
  public:
-  LeafwiseReader(BytesView file, std::span<const Column> columns)
-      : file_(open_plain_file(file)), group_(file_->RowGroup(0)) {
+  LeafwiseReader(BytesView file, std::span<const Column> columns) : file_(open_plain_file(file)) {
     const std::map<int, int> stored = leaves_by_id(*file_->metadata()->schema());
     each_column(columns, [&](const Column& column) {
       if (!column.is_leaf()) return;
-      const auto leaf = static_cast<std::uint32_t>(leaves_.size());
-      const auto found = stored.find(column.id);
-      const auto reader = found != stored.end() ? group_->Column(found->second) : nullptr;
-      leaves_.push_back(reader ? make_leaf<TypedLeafReader, LeafReader>(*reader->descr(), reader, leaf)
-                               : nullptr);
+      stored_leaves_.push_back(stored.contains(column.id) ? std::optional(stored.at(column.id))
+                                                          : std::nullopt);
     });
   }
 
-  std::uint64_t rows() const override { return static_cast<std::uint64_t>(group_->metadata()->num_rows()); }
+  std::uint64_t rows() const override { return static_cast<std::uint64_t>(file_->metadata()->num_rows()); }
 
   Status read(std::uint64_t index, std::vector<LeafCell>& row) override {
     INVARIANT(index >= next_row_, "row {} is read after row {}", index, next_row_ - 1);
-    const std::uint64_t skipped = index - std::exchange(next_row_, index + 1);
     row.clear();
     strings_.release();
 
     return catch_parquet(Errc::corrupt, [&] {
+      if (index >= group_end_) open_group_with(index);
+      const std::uint64_t skipped = index - std::exchange(next_row_, index + 1);
+
       for (std::uint32_t leaf = 0; leaf < leaves_.size(); ++leaf) {
         if (leaves_[leaf] == nullptr) {
           row.push_back({.leaf = leaf, .value = {}});
@@ -110,20 +108,39 @@ class LeafwiseReader final : public PlainReader {
   }
 
  private:
+  void open_group_with(std::uint64_t index) {
+    std::shared_ptr<parquet::RowGroupReader> group;
+    while (index >= group_end_) {
+      group = file_->RowGroup(next_group_++);
+      next_row_ = group_end_;
+      group_end_ += static_cast<std::uint64_t>(group->metadata()->num_rows());
+    }
+
+    leaves_.clear();
+    for (const std::optional<int> stored : stored_leaves_) {
+      const auto leaf = static_cast<std::uint32_t>(leaves_.size());
+      const auto reader = stored ? group->Column(*stored) : nullptr;
+      leaves_.push_back(reader ? make_leaf<TypedLeafReader, LeafReader>(*reader->descr(), reader, leaf)
+                               : nullptr);
+    }
+  }
+
   const std::unique_ptr<parquet::ParquetFileReader> file_;
-  const std::shared_ptr<parquet::RowGroupReader> group_;
+  std::vector<std::optional<int>> stored_leaves_;
   std::vector<std::unique_ptr<LeafReader>> leaves_;  // null for one that the file lacks
   std::pmr::monotonic_buffer_resource strings_;
-  std::uint64_t next_row_ = 0;
+  int next_group_ = 0;
+  std::uint64_t next_row_ = 0, group_end_ = 0;
 };
 
 class BatchedSortedColumn final : public SortedColumn {
  public:
   BatchedSortedColumn(BytesView file, int id) : file_(open_plain_file(file)) {
     const std::map<int, int> stored = leaves_by_id(*file_->metadata()->schema());
-    if (stored.contains(id)) reader_ = file_->RowGroup(0)->Column(stored.at(id));
-    if (!reader_ || reader_->type() != parquet::Type::BYTE_ARRAY)
+    if (!stored.contains(id) ||
+        file_->metadata()->schema()->Column(stored.at(id))->physical_type() != parquet::Type::BYTE_ARRAY)
       throw parquet::ParquetException("it lacks the column by which it is sorted");
+    leaf_ = stored.at(id);
   }
 
   std::uint64_t rows() const override { return static_cast<std::uint64_t>(file_->metadata()->num_rows()); }
@@ -149,16 +166,19 @@ class BatchedSortedColumn final : public SortedColumn {
  private:
   bool read_batch() {
     first_row_ += batch_.values.size();
+    batch_.values.clear();
     passed_ = 0;
-    const bool has_cells = batch_.read_from(*reader_, kPlainBatchCells);
+    if (first_row_ == rows()) return false;
 
-    const std::uint64_t end = first_row_ + batch_.values.size();
-    if (batch_.values.size() != batch_.definitions.size() || (has_cells ? end > rows() : end != rows()))
+    while (!reader_ || !batch_.read_from(*reader_, kPlainBatchCells))
+      reader_ = file_->RowGroup(next_group_++)->Column(leaf_);
+    if (batch_.values.size() != batch_.definitions.size() || first_row_ + batch_.values.size() > rows())
       throw parquet::ParquetException("column ", reader_->descr()->name(), " has not one value for each row");
-    return has_cells;
+    return true;
   }
 
   const std::unique_ptr<parquet::ParquetFileReader> file_;
+  int leaf_ = 0, next_group_ = 0;
   std::shared_ptr<parquet::ColumnReader> reader_;
   LeafBatch<parquet::ByteArrayType> batch_;
   std::uint64_t first_row_ = 0;  // of the batch
@@ -189,10 +209,11 @@ Result<PlainSummary> summary_of(const parquet::FileMetaData& metadata, std::span
   }
   std::ranges::sort(summary.columns, {}, &ColumnStatistics::field_id);
 
-  if (const auto misfits = stored.find(kMisfitFieldId); misfits != stored.end()) {
-    const auto chunk = metadata.RowGroup(0)->ColumnChunk(misfits->second);
+  const auto misfits = stored.find(kMisfitFieldId);
+  for (int group = 0; misfits != stored.end() && group < metadata.num_row_groups(); ++group) {
+    const auto chunk = metadata.RowGroup(group)->ColumnChunk(misfits->second);
     const auto statistics = chunk->encoded_statistics();
-    summary.has_misfits = !statistics || statistics->null_count < chunk->num_values();
+    summary.has_misfits = summary.has_misfits || !statistics || statistics->null_count < chunk->num_values();
   }
   return summary;
 }
@@ -200,11 +221,9 @@ Result<PlainSummary> summary_of(const parquet::FileMetaData& metadata, std::span
 }  // namespace
 
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file) {
-  auto reader = parquet::ParquetFileReader::Open(
+  return parquet::ParquetFileReader::Open(
       std::make_shared<arrow::io::BufferReader>(std::make_shared<arrow::Buffer>(file)),
       parquet::ReaderProperties(arrow::system_memory_pool()));
-  if (reader->metadata()->num_row_groups() != 1) throw parquet::ParquetException("it has not one row group");
-  return reader;
 }
 
 Result<std::unique_ptr<PlainReader>> PlainReader::open(BytesView file, std::span<const Column> columns) {

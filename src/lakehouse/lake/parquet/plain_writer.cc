@@ -13,7 +13,8 @@ namespace {
 // These files are written again and again, so the encodings are those that are quick in both directions. A
 // dictionary is given up early, because only one of few values makes a query faster.
 std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& plain,
-                                                            const parquet::SchemaDescriptor& schema) {
+                                                            const parquet::SchemaDescriptor& schema,
+                                                            PlainUse use) {
   // Each leaf has an open page.
   constexpr std::int64_t kOpenPagesBytes = 16 << 20, kPageBytesMin = 16 << 10, kPlainPageBytesMax = 512 << 10;
   constexpr std::int64_t kPlainPageRowsMax = 65'536;
@@ -33,8 +34,19 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
       ->max_statistics_size(kBoundBytesMax)
       ->set_size_statistics_level(parquet::SizeStatisticsLevel::None)
       ->disable_write_page_index();
-  if (plain.codec == Codec::zstd) builder.compression_level(1);
 
+  // A splice still takes strings by their dictionary.
+  if (use == PlainUse::scratch) {
+    for (int i = 0; i < schema.num_columns(); ++i) {
+      const parquet::ColumnDescriptor& column = *schema.Column(i);
+      if (column.physical_type() != parquet::Type::BYTE_ARRAY ||
+          column.schema_node()->field_id() == plain.sorted_by)
+        builder.disable_dictionary(column.path());
+    }
+    return builder.compression(parquet::Compression::UNCOMPRESSED)->disable_statistics()->build();
+  }
+
+  if (plain.codec == Codec::zstd) builder.compression_level(1);
   for (int i = 0; i < schema.num_columns(); ++i) {
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const parquet::Type::type type = column.physical_type();
@@ -59,8 +71,8 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
 class LeafWriter {
  public:
   virtual ~LeafWriter() = default;
-  // The bytes of the cell must stay until flush().
-  virtual void add(const LeafCell& cell, const Cell& value) = 0;
+  // Copies the bytes of a string to `strings`, which must keep them until flush(). Returns their number.
+  virtual std::size_t add(const LeafCell& cell, std::pmr::monotonic_buffer_resource& strings) = 0;
   virtual void flush() = 0;
 };
 
@@ -70,16 +82,22 @@ class TypedLeafWriter final : public LeafWriter {
   explicit TypedLeafWriter(parquet::ColumnWriter& writer)
       : writer_(writer), is_repeated_(writer.descr()->max_repetition_level() > 0) {}
 
-  void add(const LeafCell& cell, const Cell& value) override {
+  std::size_t add(const LeafCell& cell, std::pmr::monotonic_buffer_resource& strings) override {
     batch_.definitions.push_back(cell.definition);
     if (is_repeated_) batch_.repetitions.push_back(cell.repetition);
-    if (is_null(value)) return;
+    if (is_null(cell.value)) return 0;
 
     using Value = Type::c_type;
-    if constexpr (std::is_same_v<Value, parquet::FLBA>) {
-      batch_.values.emplace_back(reinterpret_cast<const std::uint8_t*>(std::get<BytesView>(value).data()));
+    if constexpr (kBorrowsBytes<Value>) {
+      const BytesView bytes = copy_into(strings, std::get<BytesView>(cell.value));
+      Value& value = batch_.values.emplace_back();
+      value.ptr = reinterpret_cast<const std::uint8_t*>(bytes.data());
+      if constexpr (std::is_same_v<Value, parquet::ByteArray>)
+        value.len = static_cast<std::uint32_t>(bytes.size());
+      return bytes.size();
     } else {
-      batch_.values.emplace_back(std::get<std::conditional_t<kBorrowsBytes<Value>, BytesView, Value>>(value));
+      batch_.values.emplace_back(std::get<Value>(cell.value));
+      return 0;
     }
   }
   void flush() override { batch_.write_to(writer_); }
@@ -92,21 +110,15 @@ class TypedLeafWriter final : public LeafWriter {
 
 class BufferedPlainWriter final : public PlainWriter {
  public:
-  explicit BufferedPlainWriter(const PlainSchema& schema)
-      : output_(schema), group_(*output_.file->AppendBufferedRowGroup()) {
-    for (int i = 0; i < group_.num_columns(); ++i)
-      leaves_.push_back(
-          make_leaf<TypedLeafWriter, LeafWriter>(*group_.column(i)->descr(), *group_.column(i)));
-  }
+  BufferedPlainWriter(const PlainSchema& schema, PlainUse use)
+      : output_(PlainFormat(schema, use)), group_rows_(schema.group_rows) {}
 
   Status add(std::span<const LeafCell> row) override {
     constexpr std::size_t kPendingBytesMax = 512 << 10;
     return catch_parquet(Errc::unavailable, [&] {
-      for (const LeafCell& cell : row) {
-        const auto* bytes = std::get_if<BytesView>(&cell.value);
-        leaves_[cell.leaf]->add(cell, bytes != nullptr ? Cell(copy_into(strings_, *bytes)) : cell.value);
-        pending_bytes_ += sizeof(std::int64_t) + (bytes != nullptr ? bytes->size() : 0);
-      }
+      if (rows_ % group_rows_ == 0) begin_group();
+      for (const LeafCell& cell : row)
+        pending_bytes_ += sizeof(std::int64_t) + leaves_[cell.leaf]->add(cell, strings_);
 
       ++rows_;
       if (pending_bytes_ >= kPendingBytesMax) flush();
@@ -120,21 +132,33 @@ class BufferedPlainWriter final : public PlainWriter {
   Result<Bytes> finish() override {
     return catch_parquet(Errc::unavailable, [&] {
       flush();
-      return Result<Bytes>(output_.finish());
+      return Result<Bytes>(output_.finish()->ToString());
     });
   }
 
  private:
+  void begin_group() {
+    flush();
+    leaves_.clear();
+    group_ = output_.file->AppendBufferedRowGroup();
+    for (int i = 0; i < group_->num_columns(); ++i)
+      leaves_.push_back(
+          make_leaf<TypedLeafWriter, LeafWriter>(*group_->column(i)->descr(), *group_->column(i)));
+  }
+
   void flush() {
+    if (group_ == nullptr) return;
     for (const auto& leaf : leaves_) leaf->flush();
     strings_.release();
     pending_bytes_ = 0;
     stored_bytes_ =
-        static_cast<std::uint64_t>(group_.total_compressed_bytes() + group_.total_compressed_bytes_written());
+        static_cast<std::uint64_t>(value_or_throw(output_.stream->Tell()) + group_->total_compressed_bytes() +
+                                   group_->total_compressed_bytes_written());
   }
 
   PlainOutput output_;
-  parquet::RowGroupWriter& group_;
+  const std::uint64_t group_rows_;
+  parquet::RowGroupWriter* group_ = nullptr;
   std::vector<std::unique_ptr<LeafWriter>> leaves_;
   std::pmr::monotonic_buffer_resource strings_;
   std::size_t pending_bytes_ = 0;
@@ -143,24 +167,28 @@ class BufferedPlainWriter final : public PlainWriter {
 
 }  // namespace
 
-PlainOutput::PlainOutput(const PlainSchema& schema) {
+PlainFormat::PlainFormat(const PlainSchema& schema, PlainUse use) : root(make_plain_schema(schema.columns)) {
+  leaves.Init(root);
+  properties = plain_properties(schema, leaves, use);
+}
+
+std::shared_ptr<arrow::io::BufferOutputStream> make_output_stream() {
   constexpr std::int64_t kFirstCapacity = 4096;
-  stream = value_or_throw(arrow::io::BufferOutputStream::Create(kFirstCapacity, arrow::system_memory_pool()));
-
-  const auto root = make_plain_schema(schema.columns);
-  parquet::SchemaDescriptor descriptor;
-  descriptor.Init(root);
-  file = parquet::ParquetFileWriter::Open(stream, root, plain_properties(schema, descriptor));
+  return value_or_throw(arrow::io::BufferOutputStream::Create(kFirstCapacity, arrow::system_memory_pool()));
 }
 
-Bytes PlainOutput::finish() const {
+PlainOutput::PlainOutput(const PlainFormat& format)
+    : stream(make_output_stream()),
+      file(parquet::ParquetFileWriter::Open(stream, format.root, format.properties)) {}
+
+std::shared_ptr<arrow::Buffer> PlainOutput::finish() const {
   file->Close();
-  return value_or_throw(stream->Finish())->ToString();
+  return value_or_throw(stream->Finish());
 }
 
-Result<std::unique_ptr<PlainWriter>> PlainWriter::open(const PlainSchema& schema) {
+Result<std::unique_ptr<PlainWriter>> PlainWriter::open(const PlainSchema& schema, PlainUse use) {
   return catch_parquet(Errc::unavailable, [&] {
-    return Result<std::unique_ptr<PlainWriter>>(std::make_unique<BufferedPlainWriter>(schema));
+    return Result<std::unique_ptr<PlainWriter>>(std::make_unique<BufferedPlainWriter>(schema, use));
   });
 }
 

@@ -1,210 +1,225 @@
-// Copies the cells of each leaf from the pages of the inputs to those of the output.
+// Decides which rows form each row group of the output, and joins those groups into a file.
 //
-// A decoded string points into its page, which the reader replaces when it moves on. So the output's batch is
-// written before any input is read further, and no string is copied in between. A list may go on in the next
-// page, though, and a batch should end with a row. The strings of lists are therefore copied.
+// A group of the output ends where one of an input does, unless it would be small. So an input's groups keep
+// their bounds, and one that no change touches is a single run, whose bytes are copied.
+#include <parquet/metadata.h>
+#include <parquet/statistics.h>
+
 #include <algorithm>
+#include <map>
 
 #include "base/invariant.h"
-#include "lake/parquet/dictionary_splice.h"
 #include "lake/parquet/exceptions.h"
-#include "lake/parquet/plain_leaves.h"
+#include "lake/parquet/group_splice.h"
 
 namespace queen::lake {
 namespace {
 
-class LeafSplice {
- public:
-  virtual ~LeafSplice() = default;
-  // Copies or skips the rows of an input that are before `end_row`. Returns about how many bytes they have.
-  virtual std::uint64_t advance(std::uint32_t input, std::uint64_t end_row, bool copies) = 0;
-  virtual std::uint64_t next_row(std::uint32_t input) const = 0;
-  virtual void flush() = 0;
+// A row group of a file in memory.
+struct StoredGroup {
+  BytesView file;
+  std::shared_ptr<parquet::RowGroupReader> reader;
+
+  std::uint64_t rows() const { return static_cast<std::uint64_t>(reader->metadata()->num_rows()); }
 };
 
-using ColumnReaders = std::vector<std::shared_ptr<parquet::ColumnReader>>;
-
-template <class Type>
-class TypedLeafSplice final : public LeafSplice {
+// Makes a file from the bytes of row groups that have its format.
+class GroupJoiner {
  public:
-  TypedLeafSplice(const ColumnReaders& readers, parquet::ColumnWriter& writer)
-      : writer_(writer), column_(*writer.descr()), is_repeated_(column_.max_repetition_level() > 0) {
-    for (const auto& reader : readers) inputs_.push_back({.reader = reader});
+  explicit GroupJoiner(const PlainFormat& format)
+      : footer_(parquet::FileMetaDataBuilder::Make(&format.leaves, format.properties)) {}
+
+  // Returns the size of the group.
+  std::uint64_t add(const StoredGroup& group) {
+    const parquet::RowGroupMetaData& stored = *group.reader->metadata();
+    const std::size_t start = content_.size();
+    parquet::RowGroupMetaDataBuilder& entry = *footer_->AppendRowGroup();
+    entry.set_num_rows(stored.num_rows());
+
+    for (int leaf = 0; leaf < stored.num_columns(); ++leaf)
+      add_chunk(group.file, *stored.ColumnChunk(leaf), *entry.NextColumnChunk());
+    entry.Finish(stored.total_byte_size());
+    return content_.size() - start;
   }
 
-  std::uint64_t advance(std::uint32_t input, std::uint64_t end_row, bool copies) override {
-    Input& from = inputs_[input];
-    std::uint64_t bytes = 0;
-    while ((is_repeated_ || from.row < end_row) && has_cells(from)) {
-      const std::size_t end = end_of_rows(from, end_row);
-      bytes += take(from, end, copies);
-      if (end < from.batch.definitions.size()) break;
-    }
-    if (from.row != end_row) throw parquet::ParquetException("column ", column_.name(), " ends early");
-
-    if (output_.definitions.size() >= kPlainBatchCells || copied_bytes_ >= kCopiedBytesMax) flush();
-    return bytes;
-  }
-
-  std::uint64_t next_row(std::uint32_t input) const override { return inputs_[input].row; }
-
-  void flush() override {
-    output_.write_to(writer_);
-    strings_.release();
-    copied_bytes_ = 0;
+  Bytes finish() {
+    const auto stream = make_output_stream();
+    parquet::WriteFileMetaData(*footer_->Finish(), stream.get());
+    content_ += BytesView(*value_or_throw(stream->Finish()));
+    return std::move(content_);
   }
 
  private:
-  static constexpr std::size_t kCopiedBytesMax = 1 << 20;
+  void add_chunk(BytesView file, const parquet::ColumnChunkMetaData& chunk,
+                 parquet::ColumnChunkMetaDataBuilder& entry) {
+    const bool has_dictionary = chunk.has_dictionary_page();
+    const std::int64_t from = has_dictionary ? chunk.dictionary_page_offset() : chunk.data_page_offset();
+    const std::int64_t to = std::ssize(content_);
+    content_ +=
+        file.substr(static_cast<std::size_t>(from), static_cast<std::size_t>(chunk.total_compressed_size()));
 
-  struct Input {
-    std::shared_ptr<parquet::ColumnReader> reader;
-    LeafBatch<Type> batch = {};
-    std::size_t cell = 0, value = 0;  // the next ones in `batch`
-    std::uint64_t row = 0;            // the number of rows that have begun before them
-  };
+    std::map<parquet::Encoding::type, std::int32_t> dictionary_pages, data_pages;
+    for (const parquet::PageEncodingStats& pages : chunk.encoding_stats())
+      (pages.page_type == parquet::PageType::DICTIONARY_PAGE ? dictionary_pages
+                                                             : data_pages)[pages.encoding] = pages.count;
 
-  bool has_cells(Input& from) {
-    if (from.cell < from.batch.definitions.size()) return true;
-    if (kBorrowsBytes<typename Type::c_type> && !is_repeated_) flush();
-    from.cell = from.value = 0;
-    return from.batch.read_from(*from.reader, kPlainBatchCells);
+    constexpr std::int64_t kNoIndexPage = -1;
+    if (const auto statistics = chunk.encoded_statistics()) entry.SetStatistics(*statistics);
+    entry.Finish(
+        chunk.num_values(), has_dictionary ? to : 0, kNoIndexPage, to + chunk.data_page_offset() - from,
+        chunk.total_compressed_size(), chunk.total_uncompressed_size(), has_dictionary,
+        has_dictionary && data_pages.contains(parquet::Encoding::PLAIN), dictionary_pages, data_pages);
   }
 
-  // Returns where `end_row` begins in the batch, or else its size, and counts the rows up to there.
-  std::size_t end_of_rows(Input& from, std::uint64_t end_row) const {
-    const std::size_t size = from.batch.definitions.size();
-    if (!is_repeated_) {
-      const std::size_t rows = std::min(size - from.cell, end_row - from.row);
-      from.row += rows;
-      return from.cell + rows;
-    }
-
-    std::size_t end = from.cell;
-    for (; end < size && (from.batch.repetitions[end] != 0 || from.row < end_row); ++end)
-      if (from.batch.repetitions[end] == 0) ++from.row;
-    return end;
-  }
-
-  std::uint64_t take(Input& from, std::size_t end, bool copies) {
-    const LeafBatch<Type>& batch = from.batch;
-    const std::size_t first = std::exchange(from.cell, end);
-    const auto definitions = std::span(batch.definitions).subspan(first, end - first);
-
-    std::size_t present = definitions.size();
-    if (batch.values.size() != batch.definitions.size())
-      present = static_cast<std::size_t>(std::ranges::count(definitions, column_.max_definition_level()));
-    const auto values = std::span(batch.values).subspan(from.value, present);
-    from.value += present;
-
-    std::uint64_t bytes = sizeof(std::int64_t) * definitions.size();
-    if constexpr (std::is_same_v<Type, parquet::ByteArrayType>)
-      for (const parquet::ByteArray& value : values) bytes += value.len;
-    if (!copies) return bytes;
-
-    output_.definitions.insert(output_.definitions.end(), definitions.begin(), definitions.end());
-    output_.values.insert(output_.values.end(), values.begin(), values.end());
-    if (!is_repeated_) return bytes;
-
-    const auto repetitions = std::span(batch.repetitions).subspan(first, end - first);
-    output_.repetitions.insert(output_.repetitions.end(), repetitions.begin(), repetitions.end());
-    copied_bytes_ += bytes;
-    if constexpr (kBorrowsBytes<typename Type::c_type>)
-      for (auto& value : std::span(output_.values).last(present))
-        value.ptr =
-            reinterpret_cast<const std::uint8_t*>(copy_into(strings_, bytes_in(value, column_)).data());
-    return bytes;
-  }
-
-  parquet::ColumnWriter& writer_;
-  const parquet::ColumnDescriptor& column_;
-  const bool is_repeated_;
-  std::vector<Input> inputs_;
-  LeafBatch<Type> output_;
-  std::pmr::monotonic_buffer_resource strings_;
-  std::uint64_t copied_bytes_ = 0;
+  Bytes content_ = "PAR1";
+  const std::unique_ptr<parquet::FileMetaDataBuilder> footer_;
 };
 
-class LeafwiseSplice final : public Splice {
+class GroupwiseSplice final : public Splice {
  public:
-  LeafwiseSplice(const PlainSchema& schema, std::span<const BytesView> inputs, std::vector<RowRun> runs)
-      : output_(schema), group_(*output_.file->AppendRowGroup()), runs_(std::move(runs)) {
-    for (const BytesView input : inputs) {
-      inputs_.push_back(open_plain_file(input));
-      if (!inputs_.back()->metadata()->schema()->Equals(*output_.file->schema()))
-        throw parquet::ParquetException("it has other columns than its table");
-    }
+  GroupwiseSplice(const PlainSchema& schema, std::span<const BytesView> inputs, std::span<const RowRun> runs)
+      : format_(schema), group_rows_(schema.group_rows) {
+    for (const BytesView input : inputs) open_input(input);
+    for (const RowRun& run : runs) plan_run(run);
+    end_planned_group();
   }
 
   Result<bool> step(std::uint64_t bytes) override {
     return catch_parquet(Errc::corrupt, [&]() -> Result<bool> {
       for (std::uint64_t done = 0; done < bytes;) {
-        if (!leaf_ && next_leaf_ == group_.num_columns()) return true;
-        done += leaf_ ? copy_some_rows() : begin_leaf();
+        if (!splice_ && next_planned_ == planned_.size()) return true;
+        done += !splice_ ? begin_group() : splice_->is_done() ? end_group() : splice_->step();
       }
       return false;
     });
   }
 
   Result<Bytes> finish() override {
-    INVARIANT(!leaf_ && next_leaf_ == group_.num_columns(), "leaf {} is still to be copied", next_leaf_);
-    return catch_parquet(Errc::unavailable, [&] { return Result<Bytes>(output_.finish()); });
+    INVARIANT(!splice_ && next_planned_ == planned_.size(), "group {} is still to be written", next_planned_);
+    return catch_parquet(Errc::unavailable, [&] { return Result<Bytes>(joiner_.finish()); });
   }
 
  private:
-  // Returns about how many bytes it has copied, which is all or none of the leaf.
-  std::uint64_t begin_leaf() {
-    ColumnReaders readers;
-    const auto open_readers = [&](parquet::ExposedEncoding encoding) {
-      readers.clear();
-      for (const auto& input : inputs_)
-        readers.push_back(input->RowGroup(0)->ColumnWithExposeEncoding(next_leaf_, encoding));
-    };
-    parquet::ColumnWriter& writer = *group_.NextColumn();
+  struct Input {
+    std::unique_ptr<parquet::ParquetFileReader> file;
+    std::uint32_t next_group = 0, end_group = 0;  // among `groups_`
+    std::uint64_t first_row = 0, end_row = 0;     // of the group in which its last run ended
+  };
 
-    open_readers(parquet::ExposedEncoding::DICTIONARY);
-    if (!splice_by_dictionary(readers, runs_, writer)) {
-      open_readers(parquet::ExposedEncoding::NO_ENCODING);
-      leaf_ = make_leaf<TypedLeafSplice, LeafSplice>(*writer.descr(), readers, writer);
-      run_ = 0;
-    }
-    ++next_leaf_;
-    return sizeof(std::int64_t) * static_cast<std::uint64_t>(writer.rows_written());
+  void open_input(BytesView file) {
+    Input& input = inputs_.emplace_back(open_plain_file(file), static_cast<std::uint32_t>(groups_.size()));
+    if (!input.file->metadata()->schema()->Equals(format_.leaves))
+      throw parquet::ParquetException("it has other columns than its table");
+
+    for (int i = 0; i < input.file->metadata()->num_row_groups(); ++i)
+      groups_.push_back({file, input.file->RowGroup(i)});
+    input.end_group = static_cast<std::uint32_t>(groups_.size());
   }
 
-  // Goes on with the current run, or with the rows that its input skips before it.
-  std::uint64_t copy_some_rows() {
-    constexpr std::uint64_t kRowsMax = 1024;
-    if (run_ == runs_.size()) {
-      std::exchange(leaf_, nullptr)->flush();
-      return 0;
-    }
+  // The runs of the plan are those of `groups_`.
+  void plan_run(RowRun rest) {
+    Input& input = inputs_[rest.input];
+    while (rest.rows > 0) {
+      if (rest.first >= input.end_row && 2 * open_rows_ >= group_rows_) end_planned_group();
+      while (rest.first >= input.end_row) {
+        if (input.next_group == input.end_group) throw parquet::ParquetException("it ends early");
+        input.first_row = input.end_row;
+        input.end_row += groups_[input.next_group++].rows();
+      }
 
-    const RowRun& run = runs_[run_];
-    const std::uint64_t row = leaf_->next_row(run.input), end = run.first + run.rows;
-    INVARIANT(row < end, "a run of input {} ends at row {}, which has been passed", run.input, end);
-    const bool copies = row >= run.first;
-    const std::uint64_t until = std::min(row + kRowsMax, copies ? end : run.first);
-    if (until == end) ++run_;
-    return leaf_->advance(run.input, until, copies);
+      const std::uint64_t rows = std::min(rest.rows, input.end_row - rest.first);
+      open_runs_.push_back(
+          {.input = input.next_group - 1, .first = rest.first - input.first_row, .rows = rows});
+      open_rows_ += rows;
+      rest.first += rows;
+      rest.rows -= rows;
+    }
   }
 
-  PlainOutput output_;
-  parquet::RowGroupWriter& group_;
-  std::vector<std::unique_ptr<parquet::ParquetFileReader>> inputs_;
-  const std::vector<RowRun> runs_;
+  void end_planned_group() {
+    if (open_rows_ == 0) return;
+    for (auto& runs : split_runs(std::exchange(open_runs_, {}), parts_for(open_rows_, group_rows_)))
+      planned_.push_back(std::move(runs));
+    open_rows_ = 0;
+  }
 
-  int next_leaf_ = 0;
-  std::unique_ptr<LeafSplice> leaf_;
-  std::size_t run_ = 0;
+  bool can_be_copied(std::span<const RowRun> runs) const {
+    const StoredGroup& group = groups_[runs.front().input];
+    return runs.size() == 1 && runs.front().rows == group.rows() &&
+           group.reader->metadata()->ColumnChunk(0)->compression() ==
+               format_.properties->compression(format_.leaves.Column(0)->path());
+  }
+
+  std::uint64_t begin_group() {
+    std::vector<RowRun> runs = std::move(planned_[next_planned_++]);
+    if (can_be_copied(runs)) return joiner_.add(groups_[runs.front().input]);
+
+    GroupReaders readers;
+    for (RowRun& run : runs) {
+      const auto& reader = groups_[run.input].reader;
+      run.input = static_cast<std::uint32_t>(std::ranges::find(readers, reader) - readers.begin());
+      if (run.input == readers.size()) readers.push_back(reader);
+    }
+    splice_.emplace(format_, std::move(readers), std::move(runs));
+    return 0;
+  }
+
+  std::uint64_t end_group() {
+    const auto content = splice_->finish();
+    splice_.reset();
+    const auto file = open_plain_file(BytesView(*content));
+    return joiner_.add({BytesView(*content), file->RowGroup(0)});
+  }
+
+  const PlainFormat format_;
+  const std::uint64_t group_rows_;
+  std::vector<Input> inputs_;
+  std::vector<StoredGroup> groups_;
+
+  std::vector<std::vector<RowRun>> planned_;
+  std::vector<RowRun> open_runs_;
+  std::uint64_t open_rows_ = 0;
+
+  std::size_t next_planned_ = 0;
+  std::optional<GroupSplice> splice_;
+  GroupJoiner joiner_{format_};
 };
 
 }  // namespace
 
+std::uint64_t parts_for(std::uint64_t amount, std::uint64_t target) {
+  return 2 * amount <= 3 * target ? 1 : (amount + target - 1) / target;
+}
+
+std::vector<std::vector<RowRun>> split_runs(std::vector<RowRun> runs, std::uint64_t parts) {
+  std::uint64_t all_rows = 0;
+  for (const RowRun& run : runs) all_rows += run.rows;
+  INVARIANT(parts > 0 && parts <= all_rows, "{} rows do not make {} parts", all_rows, parts);
+
+  std::vector<std::vector<RowRun>> lists(parts);
+  if (parts == 1) {
+    lists.front() = std::move(runs);
+    return lists;
+  }
+
+  std::uint64_t part = 0, rows = 0;
+  for (RowRun rest : runs) {
+    while (rest.rows > 0) {
+      const std::uint64_t end = all_rows * (part + 1) / parts, taken = std::min(rest.rows, end - rows);
+      lists[part].push_back({.input = rest.input, .first = rest.first, .rows = taken});
+      rest.first += taken;
+      rest.rows -= taken;
+      rows += taken;
+      if (rows == end) ++part;
+    }
+  }
+  return lists;
+}
+
 Result<std::unique_ptr<Splice>> Splice::open(const PlainSchema& schema, std::span<const BytesView> inputs,
-                                             std::vector<RowRun> runs) {
+                                             std::span<const RowRun> runs) {
   return catch_parquet(Errc::corrupt, [&] {
-    return Result<std::unique_ptr<Splice>>(std::make_unique<LeafwiseSplice>(schema, inputs, std::move(runs)));
+    return Result<std::unique_ptr<Splice>>(std::make_unique<GroupwiseSplice>(schema, inputs, runs));
   });
 }
 

@@ -10,6 +10,7 @@
 #include <limits>
 #include <random>
 
+#include "lake/parquet/plain_leaves.h"
 #include "lake/typed/cell.h"
 #include "lake/typed/decimal.h"
 
@@ -43,6 +44,7 @@ class Generator {
 
   PlainSchema schema() {
     PlainSchema made{.columns = {}, .codec = below(2) == 0 ? Codec::zstd : Codec::snappy};
+    if (below(3) != 0) made.group_rows = 1 + below(12);
     for (std::uint64_t left = 1 + below(6); left > 0; --left) made.columns.push_back(tree(3));
     return made;
   }
@@ -132,8 +134,8 @@ class Generator {
   std::deque<Bytes> strings_;
 };
 
-Bytes written(const PlainSchema& schema, const std::vector<Row>& rows) {
-  const auto writer = PlainWriter::open(schema).value();
+Bytes written(const PlainSchema& schema, const std::vector<Row>& rows, PlainUse use = PlainUse::stored) {
+  const auto writer = PlainWriter::open(schema, use).value();
   for (const Row& row : rows) EXPECT_TRUE(writer->add(row));
   EXPECT_EQ(writer->rows(), rows.size());
   return writer->finish().value();
@@ -163,7 +165,7 @@ void check_splice(Generator& generator, const PlainSchema& schema, std::uint64_t
   std::vector<Bytes> files;
   for (int i = 0; i < 3; ++i) {
     inputs.push_back(generator.rows(schema, rows_max / 2 + 1 + generator.below(rows_max / 2)));
-    files.push_back(written(schema, inputs.back()));
+    files.push_back(written(schema, inputs.back(), i == 1 ? PlainUse::scratch : PlainUse::stored));
   }
   ASSERT_TRUE(has_rows(files[0], schema, inputs[0]));
   ASSERT_TRUE(has_rows(files[1], schema, inputs[1], 2 + generator.below(rows_max / 4)));
@@ -226,22 +228,43 @@ Bytes file_of_strings(const PlainSchema& schema, const std::vector<std::string>&
   return written(schema, rows);
 }
 
+Bytes spliced(const PlainSchema& schema, BytesView file, const std::vector<RowRun>& runs) {
+  const auto splice = Splice::open(schema, {&file, 1}, runs).value();
+  EXPECT_TRUE(splice->step(UINT64_MAX).value());
+  return splice->finish().value();
+}
+
 // Snappy stores a short string that does not repeat as it is.
 TEST(PlainFile, ASpliceKeepsNothingOfTheRowsThatItSkips) {
   const PlainSchema schema{.columns = {column(1, string)}, .codec = Codec::snappy};
   const Bytes file = file_of_strings(schema, {"Ankara", "Oslo", "Lima", "Zagreb", "Oslo"});
   ASSERT_TRUE(file.contains("Lima"));
 
-  const BytesView inputs[] = {file};
-  const auto splice =
-      Splice::open(schema, inputs, {{.first = 0, .rows = 2}, {.first = 4, .rows = 1}}).value();
-  ASSERT_TRUE(splice->step(UINT64_MAX).value());
-  const Bytes spliced = splice->finish().value();
-  EXPECT_FALSE(spliced.contains("Lima") || spliced.contains("Zagreb"));
+  const Bytes kept = spliced(schema, file, {{.first = 0, .rows = 2}, {.first = 4, .rows = 1}});
+  EXPECT_FALSE(kept.contains("Lima") || kept.contains("Zagreb"));
 
-  const ColumnStatistics bounds = summarize_plain_file(spliced, schema.columns).value().columns.at(0);
+  const ColumnStatistics bounds = summarize_plain_file(kept, schema.columns).value().columns.at(0);
   EXPECT_EQ(bounds.lower_bound, "Ankara");
   EXPECT_EQ(bounds.upper_bound, "Oslo");
+}
+
+TEST(PlainFile, ASpliceEncodesOnlyTheGroupsThatItTouches) {
+  std::vector<std::string> strings(40);
+  for (std::size_t row = 0; row < strings.size(); ++row) strings[row] = fmt::format("{:02}", row);
+  const PlainSchema schema{.columns = {column(1, string)}, .group_rows = 10};
+
+  // The input hides its column, so the groups that are copied show by their lack of bounds.
+  PlainSchema hidden = schema;
+  hidden.first_hidden = 0;
+  const Bytes file =
+      spliced(schema, file_of_strings(hidden, strings), {{.rows = 14}, {.first = 15, .rows = 25}});
+
+  std::vector<std::pair<std::int64_t, bool>> groups;
+  const auto footer = open_plain_file(file)->metadata();
+  groups.reserve(static_cast<std::size_t>(footer->num_row_groups()));
+  for (int i = 0; i < footer->num_row_groups(); ++i)
+    groups.emplace_back(footer->RowGroup(i)->num_rows(), footer->RowGroup(i)->ColumnChunk(0)->is_stats_set());
+  EXPECT_EQ(groups, (decltype(groups){{10, false}, {9, true}, {10, false}, {10, false}}));
 }
 
 TEST(PlainFile, FindsValuesInTheSortedColumn) {
@@ -250,8 +273,8 @@ TEST(PlainFile, FindsValuesInTheSortedColumn) {
   std::vector<std::string> odd;
   odd.reserve(kRows);
   for (std::uint64_t row = 0; row < kRows; ++row) odd.push_back(text_of(2 * row + 1));
-  const Bytes file =
-      file_of_strings({.columns = {column(1, binary)}, .first_hidden = 0, .sorted_by = 1}, odd);
+  const Bytes file = file_of_strings(
+      {.columns = {column(1, binary)}, .first_hidden = 0, .sorted_by = 1, .group_rows = 4'500}, odd);
 
   Generator generator(4);
   for (const std::uint64_t gap_max : {3U, 100U, 15'000U}) {
@@ -274,7 +297,7 @@ TEST(PlainFile, ReadsColumnsByIdAndThoseThatItLacksAsNull) {
   EXPECT_TRUE(has_rows(file, other,
                        {{{.leaf = 0, .definition = 1, .value = BytesView("x")}, {.leaf = 1, .value = {}}}}));
   const BytesView inputs[] = {file};
-  EXPECT_EQ(Splice::open(other, inputs, {{.rows = 1}}).error().code, Errc::corrupt);
+  EXPECT_EQ(Splice::open(other, inputs, std::vector<RowRun>{{.rows = 1}}).error().code, Errc::corrupt);
 }
 
 TEST(PlainFile, ReportsWhatIsNoFileAndRowsBeyondItsEnd) {
@@ -287,11 +310,12 @@ TEST(PlainFile, ReportsWhatIsNoFileAndRowsBeyondItsEnd) {
   Row row;
   EXPECT_EQ(PlainReader::open(file, schema.columns).value()->read(1, row).error().code, Errc::corrupt);
   const BytesView inputs[] = {file};
-  EXPECT_EQ(Splice::open(schema, inputs, {{.rows = 2}}).value()->step(100).error().code, Errc::corrupt);
+  EXPECT_EQ(Splice::open(schema, inputs, std::vector<RowRun>{{.rows = 2}}).error().code, Errc::corrupt);
 }
 
 TEST(PlainFile, SummarizesTheLeavesThatReadersCanSkipBy) {
-  const PlainSchema schema{.columns = {column(1, int32), column(2, float64), misfits_column()}};
+  const PlainSchema schema{.columns = {column(1, int32), column(2, float64), misfits_column()},
+                           .group_rows = 1};
   const auto row = [](Cell number, Cell misfit) {
     return Row{
         {.leaf = 0, .definition = is_null(number) ? std::int16_t{0} : std::int16_t{1}, .value = number},

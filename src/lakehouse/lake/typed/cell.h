@@ -27,7 +27,7 @@ inline bool is_nan(const Cell& cell) {
 struct LeafCell {
   std::uint32_t leaf = 0;  // the position among the object's Parquet columns
   std::int16_t definition = 0, repetition = 0;
-  Cell value;
+  Cell value = {};
 };
 
 }  // namespace queen::lake

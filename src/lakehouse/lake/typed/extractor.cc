@@ -314,11 +314,13 @@ void Extractor::emit(Node& node, const JsonValue& value, std::int16_t repetition
   if (node.column->is_leaf()) {
     const bool is_plain_text = type == ColumnType::binary && node.column->inferred &&
                                node.column->inferred->needs_schema && !has_base64();
-    Cell cell = is_plain_text ? Cell() : convert(value, *node.column, arena_, columns_.rules);
-    if (is_null(cell)) cell = decoded_non_finite(*node.column, value);
-    if (!is_null(cell))
-      return row_->push_back(
-          {.leaf = node.first_leaf, .definition = node.definition, .repetition = repetition, .value = cell});
+
+    // The cell is made in its place, because copying one that has just been written stalls the processor.
+    LeafCell& cell = row_->emplace_back(node.first_leaf, node.definition, repetition);
+    if (!is_plain_text) new (&cell.value) Cell(convert(value, *node.column, arena_, columns_.rules));
+    if (is_null(cell.value)) cell.value = decoded_non_finite(*node.column, value);
+    if (!is_null(cell.value)) return;
+    row_->pop_back();
   } else if (type == ColumnType::structure && value.kind == JsonKind::object) {
     node.pointers->find(value.text);
     if (node.column->inferred && has_other_values(node)) report_other_keys(node);
@@ -394,16 +396,16 @@ bool Extractor::emit_entries(Node& node, const JsonValue& value, std::int16_t re
 
 void Extractor::emit_nulls(const Node& node, int definition, std::int16_t repetition) {
   for (std::uint32_t leaf = node.first_leaf; leaf < node.end_leaf; ++leaf)
-    row_->push_back({.leaf = leaf,
-                     .definition = static_cast<std::int16_t>(definition),
-                     .repetition = repetition,
-                     .value = {}});
+    row_->emplace_back(leaf, static_cast<std::int16_t>(definition), repetition);
 }
 
 void Extractor::emit_misfits() {
   if (!columns_.is_tree()) return;
   const std::uint32_t leaf = root_.end_leaf;
-  if (misfit_paths_.empty()) return row_->push_back({.leaf = leaf, .value = {}});
+  if (misfit_paths_.empty()) {
+    row_->emplace_back(leaf);
+    return;
+  }
 
   std::ranges::sort(misfit_paths_);
   misfit_paths_.erase(std::ranges::unique(misfit_paths_).begin(), misfit_paths_.end());
