@@ -34,6 +34,7 @@ CASES = {
 ROUTE = "/api/v1/lake/queues/orders/latest"
 MEMORY_MIB, WINDOW_SECONDS = 512, 5  # the defaults under --lake
 PATIENCE_SECONDS = 900
+LOOK_EVERY_SECONDS = 0.002
 SETTINGS = {
     "QUEEN_S3_QUEUES": "orders",  # not that of the pushes
     "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "86400000",  # compaction would count as the table's work
@@ -67,10 +68,8 @@ class Pipeline:
     def wait_for_rows(self) -> None:
         wait_for("the latest table's rows", lambda: self.latest().get("rows") == self.orders.rows, PATIENCE_SECONDS)
 
-    def sink_cpu_seconds(self, work: Callable[[], object]) -> float:
-        before = self.server.thread_cpu_seconds(("queen-s3",))
-        work()
-        return self.server.thread_cpu_seconds(("queen-s3",)) - before
+    def sink_cpu_seconds(self) -> float:
+        return self.server.thread_cpu_seconds(("queen-s3",))
 
     def turn_on(self) -> None:
         servers.call(self.server, ROUTE, {}, "PUT")
@@ -108,14 +107,6 @@ def running(directory: pathlib.Path, orders: Orders, **settings: str) -> Iterato
         it.process.wait()
 
 
-def mirror_cpu_seconds(pipeline: Pipeline, changes: int) -> float:
-    """What the history table alone costs for one transaction."""
-    rows = pipeline.history_rows()
-    return pipeline.sink_cpu_seconds(
-        lambda: pipeline.wait_for_history(rows + pipeline.orders.change("scattered", changes).events)
-    )
-
-
 def measure_load(pipeline: Pipeline) -> Json:
     def build() -> Json:
         started = time.monotonic()
@@ -123,17 +114,27 @@ def measure_load(pipeline: Pipeline) -> Json:
         pipeline.wait_for_rows()
         return {"load_s": time.monotonic() - started}
 
-    cpu, idle_mib = pipeline.server.thread_cpu_seconds(("queen-s3",)), pipeline.server.rss_mib("RssAnon")
+    cpu, idle_mib = pipeline.sink_cpu_seconds(), pipeline.server.rss_mib("RssAnon")
     result, peak_mib = pipeline.server.with_peak_mib(build)
-    cpu = pipeline.server.thread_cpu_seconds(("queen-s3",)) - cpu
+    cpu = pipeline.sink_cpu_seconds() - cpu
     return result | {"load_cpu_s": cpu, "load_mib": peak_mib - idle_mib}
 
 
-def measure_refresh(pipeline: Pipeline, peer: Peer, pattern: str, changes: int, mirror_cpu: float) -> Json:
-    before, cpu = pipeline.latest()["metadata"], pipeline.server.thread_cpu_seconds(("queen-s3",))
+def measure_refresh(pipeline: Pipeline, peer: Peer, pattern: str, changes: int) -> Json:
+    """A refresh follows the history table's commit, so its time starts at the last look before that."""
+    before, history_rows, cpu = pipeline.latest()["metadata"], pipeline.history_rows(), pipeline.sink_cpu_seconds()
     change = pipeline.orders.change(pattern, changes)
+
+    deadline = time.monotonic() + PATIENCE_SECONDS
+    while time.monotonic() < deadline:
+        so_far = pipeline.sink_cpu_seconds()
+        if pipeline.history_rows() > history_rows:
+            break
+        cpu = so_far
+        time.sleep(LOOK_EVERY_SECONDS)
+
     pipeline.wait_for_rows()
-    cpu = pipeline.server.thread_cpu_seconds(("queen-s3",)) - cpu - mirror_cpu
+    cpu = pipeline.sink_cpu_seconds() - cpu
     return {"cpu_s": cpu, "peer_cpu_s": peer.merge_cpu_seconds(Refresh(before, change, pipeline.latest()["metadata"]))}
 
 
@@ -188,12 +189,9 @@ def run_case(name: str, database: Database, directory: pathlib.Path, options: ar
 
     with running(directory, orders, **QUICK_REFRESHES) as pipeline:
         pipeline.copy()
-        mirror_cpu = min(mirror_cpu_seconds(pipeline, changes) for _ in range(2))
-        result = measure_load(pipeline) | {"mirror_cpu_s": mirror_cpu}
+        result = measure_load(pipeline)
         for pattern in case.patterns:
-            result[pattern] = [
-                measure_refresh(pipeline, peer, pattern, changes, mirror_cpu) for _ in range(options.rounds)
-            ]
+            result[pattern] = [measure_refresh(pipeline, peer, pattern, changes) for _ in range(options.rounds)]
 
         table = pipeline.latest()
         if peer.fetch(TOTALS.format(table=scan_of(table["metadata"]))) != orders.execute(TOTALS.format(table="orders")):
@@ -292,7 +290,7 @@ def tables(results: Json) -> dict[str, str]:
 def main() -> int:
     arguments = report.parser(__doc__)
     arguments.add_argument("--only", type=report.names_from(CASES), default=list(CASES), metavar=",".join(CASES))
-    arguments.add_argument("--rounds", type=int, default=3, help="refreshes of each kind")
+    arguments.add_argument("--rounds", type=int, default=5, help="refreshes of each kind")
     arguments.add_argument("--changes", type=int, default=25_000, help="in each refresh")
     return report.run(arguments.parse_args(), measure, tables, requirements)
 
