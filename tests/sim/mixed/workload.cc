@@ -240,7 +240,8 @@ class MixedRun {
     }
   }
 
-  // An operator accepts that messages are missing, if some are.
+  // An operator accepts that messages are missing, if some are, and keeps rows that only a forced rebuild
+  // could decode.
   Task<void> await_latest_tables() {
     for (const std::string& queue : mirrored_) {
       const Turn turn = turn_for({queue, ""});
@@ -248,7 +249,9 @@ class MixedRun {
         const QueueState& now = turn.queue();
         const bool has_lost = now.records_lost > 0 || now.has_unknown_loss ||
                               (stage_.model.is_restored() && now.pointer.expired_before > 0);
-        if (has_lost) co_await acknowledge_gaps(turn);
+        const bool is_outdated =
+            stage_.harness.node.sink_status(0).contains("decoded older messages, and a rebuild");
+        if (has_lost || is_outdated) co_await acknowledge_gaps(turn);
         co_await wait_for("a latest table catches up", fmt::format("{} in {}", work, queue));
       }
     }
