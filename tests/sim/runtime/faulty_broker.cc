@@ -2,6 +2,11 @@
 
 #include <map>
 
+// GCC takes the value of a std::expected for uninitialised after a test of it.
+#ifndef __clang__
+#pragma GCC diagnostic ignored "-Wmaybe-uninitialized"
+#endif
+
 namespace queen::sim {
 namespace {
 
