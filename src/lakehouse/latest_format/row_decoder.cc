@@ -9,6 +9,7 @@
 #include "json/writer.h"
 #include "lake/typed/decimal.h"
 #include "lake/typed/tree_edits.h"
+#include "latest_format/row_key.h"
 #include "latest_format/row_layout.h"
 
 namespace queen::latest {
@@ -107,16 +108,18 @@ Result<Change> RowDecoder::read(std::uint64_t index) {
   if (const Status read = reader_->read(index, row_); !read) return read.error();
 
   Change change;
+  std::optional<BytesView> partition;
   for (const lake::LeafCell& cell : row_) {
     if (lake::is_null(cell.value)) continue;
     const int id = leaf_ids_[cell.leaf];
     if (id == kRowKeyFieldId) change.key = bytes_in(cell.value);
-    if (id == lake::kPartitionFieldId) change.partition = bytes_in(cell.value);
+    if (id == lake::kPartitionFieldId) partition = bytes_in(cell.value);
     if (id == lake::kTsFieldId) change.ts = number_in(cell.value);
     if (id == kGenFieldId) change.gen = static_cast<std::uint64_t>(number_in(cell.value));
     if (id == kSchemaFieldId) change.schema = static_cast<std::uint32_t>(number_in(cell.value));
     if (id == kFieldsFieldId) change.fields = bytes_in(cell.value);
   }
+  if (part_ != Part::keys) change.partition = partition ? *partition : text_of_key(change.key, key_text_);
   if (part_ != Part::whole || !change.fields.empty()) return change;
 
   text_.clear();

@@ -6,6 +6,7 @@
 #include "json/pointer.h"
 #include "lake/typed/tree_edits.h"
 #include "latest_format/change_reader.h"
+#include "latest_format/row_key.h"
 #include "latest_format/row_layout.h"
 
 namespace queen::latest {
@@ -43,7 +44,8 @@ const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
     add_message(change);
   } else {
     const bool are_cells_enough = add_fields(change);
-    add(change.partition);
+    const bool is_named_by_key = change.partition == text_of_key(change.key, key_text_);
+    add(is_named_by_key ? std::nullopt : std::optional(change.partition));
     add(change.ts);
     if (layout_.kind() == RowKind::source) {
       add(static_cast<std::int64_t>(change.gen));

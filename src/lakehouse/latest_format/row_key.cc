@@ -14,6 +14,7 @@ namespace {
 constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = 0x20, kNumberTag = 0x30,
                kTextTag = 0x40, kUuidTag = 0x41, kNestedTag = 0x50;
 
+constexpr std::uint64_t kSignBit = 1ULL << 63;
 constexpr std::size_t kTextBytesMax = 96, kKeptTextBytes = 64, kDigestDigits = 40;
 static_assert(kKeptTextBytes + kDigestDigits > kTextBytesMax, "a shortened text would equal a whole one");
 
@@ -67,7 +68,7 @@ void append_number_part(Bytes& key, const JsonValue& value) {
   }
 
   key += kIntegerTag;
-  append_be(key, static_cast<std::uint64_t>(*integer) ^ (1ULL << 63));
+  append_be(key, static_cast<std::uint64_t>(*integer) ^ kSignBit);
 }
 
 // Appends the parts of all scalars in the scanner's next value, with its brackets.
@@ -121,6 +122,24 @@ void append_key_text(Bytes& key, BytesView text) {
   if (!uuid || !std::ranges::equal(uuid->text(), text)) return append_text_part(key, kTextTag, text);
   key += kUuidTag;
   key += uuid->view();
+}
+
+BytesView text_of_key(BytesView key, Bytes& storage) {
+  if (key.empty() || key_part(key, 0) != key) return {};
+  const BytesView value = key.substr(1);
+  storage.clear();
+
+  if (key.front() == kIntegerTag && value.size() == sizeof(std::uint64_t))
+    storage = std::to_string(static_cast<std::int64_t>(load_be<std::uint64_t>(value.data()) ^ kSignBit));
+  if (key.front() == kUuidTag && value.size() == sizeof(Uuid)) {
+    Uuid uuid;
+    std::ranges::copy(value, uuid.bytes.begin());
+    uuid.append_to(storage);
+  }
+  if (key.front() != kTextTag) return storage;
+
+  const BytesView text = value.substr(0, value.size() - 1);
+  return text.size() <= kTextBytesMax && !text.contains('\1') ? text : BytesView();
 }
 
 BytesView key_part(BytesView key, std::size_t index) {

@@ -25,6 +25,9 @@ void append_key_part(Bytes& key, const JsonValue& value);
 // Appends any bytes, like a string.
 void append_key_text(Bytes& key, BytesView text);
 
+// Returns the only value of a key as text, if that is an integer, a UUID or a string that the key has
+// unchanged. Otherwise the result is empty. It borrows from `key` or `storage`.
+BytesView text_of_key(BytesView key, Bytes& storage);
 // Returns the part at `index`, or nothing if the key has fewer.
 BytesView key_part(BytesView key, std::size_t index);
 // Returns bytes that sort like PostgreSQL's value, for a part with an integer, a date or a timestamp. That

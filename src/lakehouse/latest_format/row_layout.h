@@ -69,7 +69,7 @@ class RowEncoder {
   lake::Extractor extractor_;
   std::vector<lake::LeafCell> row_;
   std::uint32_t next_leaf_ = 0;
-  Bytes spaced_, without_placeholders_;
+  Bytes spaced_, key_text_, without_placeholders_;
   std::vector<std::string> unknown_;  // the pointers of the row's values that no event has had
 };
 
@@ -96,7 +96,7 @@ class RowDecoder {
   Part part_;
   std::unique_ptr<lake::PlainReader> reader_;
   std::vector<lake::LeafCell> row_;
-  Bytes text_;  // what the change borrows from, besides the cells
+  Bytes text_, key_text_;  // what the change borrows from, besides the cells
 };
 
 // Returns the type of a source's column, without a name and an id. An open decimal is `decimal(1,0)`.

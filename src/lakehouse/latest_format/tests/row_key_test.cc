@@ -91,6 +91,16 @@ TEST(RowKey, SplitsIntoItsParts) {
   EXPECT_EQ(key_part(key, parts.size()), "");
 }
 
+TEST(RowKey, GivesItsOnlyValueAsText) {
+  Bytes storage;
+  for (const std::string json : {"-9223372036854775808", "0", "42", R"("a b")", kUuid})
+    EXPECT_EQ(Bytes(text_of_key(key_of(json), storage)),
+              json.starts_with('"') ? json.substr(1, json.size() - 2) : json);
+  for (const std::string& json : std::vector<std::string>{"1,2", "1.5", "true", "[1]", R"("\u0000")",
+                                                          json_string(std::string(97, 'a'))})
+    EXPECT_EQ(Bytes(text_of_key(key_of(json), storage)), "") << json;
+}
+
 TEST(RowKey, OrdinalsSortLikePostgres) {
   const auto of_text = [](std::string_view text) { return ordinal_of(key_of(json_string(text))); };
   expect_ascending({"-10", "-9", "0", "9", "10"},

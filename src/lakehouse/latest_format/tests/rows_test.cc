@@ -106,6 +106,15 @@ TEST(SourceRows, KeepTheJsonOfMisfitsAndOfJsonNulls) {
   }
 }
 
+TEST(SourceRows, KeepAPartitionThatIsNamedAfterTheirKey) {
+  const Bytes key = key_of("42");
+  for (const BytesView partition : {"42", "042"}) {
+    const StoredRow row(source_shape({{"a", "int"}}).shape,
+                        {.key = key, .partition = partition, .fields = "{}"});
+    EXPECT_EQ(row.decoded.partition, partition);
+  }
+}
+
 TEST(SourceRows, AreNoEnvelopesWhateverTheirColumnsAreCalled) {
   const Shape shape = source_shape({{"schema", "json"}, {"payload", "int"}, {"a/b", "int"}}).shape;
   const BytesView fields = R"({"schema":{"type":"int32","optional":false},"payload":7})";
