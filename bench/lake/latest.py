@@ -17,7 +17,7 @@ from typing import Any
 import report
 import servers
 from latest_peer import Peer, Refresh, scan_of
-from latest_source import Case, Orders
+from latest_source import Case, Change, Orders
 from postgres_pipelines import Database, send
 from push import load
 from report import Goal
@@ -34,7 +34,7 @@ CASES = {
 ROUTE = "/api/v1/lake/queues/orders/latest"
 MEMORY_MIB, WINDOW_SECONDS = 512, 5  # the defaults under --lake
 PATIENCE_SECONDS = 900
-LOOK_EVERY_SECONDS = 0.002
+LOOK_EVERY_SECONDS, REFRESH_ATTEMPTS = 0.002, 5
 SETTINGS = {
     "QUEEN_S3_QUEUES": "orders",  # not that of the pushes
     "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "86400000",  # compaction would count as the table's work
@@ -70,6 +70,12 @@ class Pipeline:
 
     def sink_cpu_seconds(self) -> float:
         return self.server.thread_cpu_seconds(("queen-s3",))
+
+    def begin_window(self) -> None:
+        """Has the history table commit a message that is no event, so that the next window stays open."""
+        rows = self.history_rows()
+        servers.call(self.server, "/api/v1/push", {"items": [{"queue": "orders", "partition": "0", "payload": None}]})
+        self.wait_for_history(rows + 1)
 
     def turn_on(self) -> None:
         servers.call(self.server, ROUTE, {}, "PUT")
@@ -120,22 +126,32 @@ def measure_load(pipeline: Pipeline) -> Json:
     return result | {"load_cpu_s": cpu, "load_mib": peak_mib - idle_mib}
 
 
-def measure_refresh(pipeline: Pipeline, peer: Peer, pattern: str, changes: int) -> Json:
-    """A refresh follows the history table's commit, so its time starts at the last look before that."""
-    before, history_rows, cpu = pipeline.latest()["metadata"], pipeline.history_rows(), pipeline.sink_cpu_seconds()
-    change = pipeline.orders.change(pattern, changes)
+def refresh_cpu_seconds(pipeline: Pipeline, pattern: str, changes: int) -> tuple[float | None, Change]:
+    """Counts from the last look before the history table commits the transaction. Gives no time if that has taken
+    several windows, because each has a refresh of its own."""
+    rows_before = pipeline.history_rows() + 1
+    change = pipeline.orders.change(pattern, changes, before_commit=pipeline.begin_window)
 
-    deadline = time.monotonic() + PATIENCE_SECONDS
-    while time.monotonic() < deadline:
-        so_far = pipeline.sink_cpu_seconds()
-        if pipeline.history_rows() > history_rows:
+    cpu, deadline = pipeline.sink_cpu_seconds(), time.monotonic() + PATIENCE_SECONDS
+    while True:
+        so_far, arrived = pipeline.sink_cpu_seconds(), pipeline.history_rows() - rows_before
+        if arrived > 0 or time.monotonic() > deadline:
             break
         cpu = so_far
         time.sleep(LOOK_EVERY_SECONDS)
 
     pipeline.wait_for_rows()
-    cpu = pipeline.sink_cpu_seconds() - cpu
-    return {"cpu_s": cpu, "peer_cpu_s": peer.merge_cpu_seconds(Refresh(before, change, pipeline.latest()["metadata"]))}
+    return pipeline.sink_cpu_seconds() - cpu if arrived == change.events else None, change
+
+
+def measure_refresh(pipeline: Pipeline, peer: Peer, pattern: str, changes: int) -> Json:
+    for _ in range(REFRESH_ATTEMPTS):
+        before = pipeline.latest()["metadata"]
+        cpu, change = refresh_cpu_seconds(pipeline, pattern, changes)
+        if cpu is not None:
+            refresh = Refresh(before, change, pipeline.latest()["metadata"])
+            return {"cpu_s": cpu, "peer_cpu_s": peer.merge_cpu_seconds(refresh)}
+    raise SystemExit("no transaction has reached the history table in one window; lower --changes")
 
 
 def measure_pushes(pipeline: Pipeline, changes: int) -> Json:

@@ -1,6 +1,7 @@
 """The source of `scripts/bench latest`: a PostgreSQL table of orders, and the transactions that change it."""
 
 import dataclasses
+from collections.abc import Callable
 from typing import Any
 
 from postgres_pipelines import Database
@@ -80,7 +81,7 @@ class Orders:
         self.inserted += count
         self.rows += count
 
-    def change(self, pattern: str, count: int) -> Change:
+    def change(self, pattern: str, count: int, before_commit: Callable[[], object] = lambda: None) -> Change:
         """A tenth are deletes and an eighth inserts, which come last: so the count of rows shows that all arrived."""
         self.version += 1
         deletes, inserts = count // 10, count // 8
@@ -98,5 +99,6 @@ class Orders:
                 f"WHERE id = ANY({keys(deletes, count - inserts)}) RETURNING 1"
             )
             self.insert(inserts)
+            before_commit()
         self.rows -= len(deleted)
         return Change(self.version, len(deleted) + len(updated) + inserts, [key for (key,) in deleted])
