@@ -618,8 +618,12 @@ void FileReclaimer::rewrite(Log& log, const LivenessScan& scan) {
       Copy{.rewrite = std::move(*copy), .checkpoints_begun = host_.checkpoints_begun(), .published = false});
 
   // If the rewritten file leaves out messages, it must wait for a new checkpoint. If it leaves out only
-  // records without messages, which no checkpoint needs, it replaces the old file at once.
-  if (scan.any_dead()) return;
+  // records without messages, which no checkpoint needs, it replaces the old file at once. But not before a
+  // checkpoint lists the file after it: a snapshot has only the listed files, and recovery takes the last of
+  // them for cut short if it lacks its entry parts.
+  const bool is_next_listed =
+      purge_.checkpoints_begun && *purge_.checkpoints_begun < host_.checkpoints_durable();
+  if (scan.any_dead() || !is_next_listed) return;
   copy_->checkpoints_begun = 0;
   finish_copy();
 }

@@ -228,6 +228,9 @@ class FileReclaimer {
     // For each log, the newest file that had records when the purge of erased data began. Empty if there is
     // no purge.
     std::map<LogId, std::uint32_t> last_files;
+    // The checkpoints that had begun when all those files were found sealed. Any later one lists their
+    // successors.
+    std::optional<std::uint64_t> checkpoints_begun = {};
   } purge_;
   // The log and file at which the next reclaim pass resumes its walk over all sealed files.
   struct Walk {

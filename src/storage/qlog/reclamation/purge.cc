@@ -16,6 +16,7 @@
 // checkpoints. It keeps no state on disk: after a restart the host must begin it again. See
 // docs/internals/erasure.md.
 #include <algorithm>
+#include <ranges>
 
 #include "qlog/reclamation/file_reclaimer.h"
 
@@ -54,6 +55,12 @@ std::vector<std::shared_ptr<Log>> FileReclaimer::request_seals() {
     if (sealed || file.bytes <= kFileHeaderBytes || !must_purge(id, file)) continue;
     log->request_roll(file_id);
     out.push_back(std::move(log));
+  }
+
+  if (out.empty() && !purge_.last_files.empty() && !purge_.checkpoints_begun) {
+    for (const LogId id : purge_.last_files | std::views::keys)
+      if (logs_.find(id)) logs_.mark_changed(id);
+    purge_.checkpoints_begun = host_.checkpoints_begun();
   }
   return out;
 }

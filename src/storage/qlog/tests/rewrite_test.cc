@@ -30,6 +30,25 @@ TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
   EXPECT_FALSE(node.has(node.rewrite_of(5, 1)));
 }
 
+// A snapshot of that checkpoint would end with this file, and so needs its entry parts.
+TEST(Purge, KeepsTheFileThatTheCheckpointListsLast) {
+  ReclamationNode node;
+  ASSERT_TRUE(node.append(6, 2, 0, {"live"}));
+  node.checkpoint();
+  node.reclamation->begin_purge({node.written});
+  ASSERT_FALSE(node.reclamation->purge_pass(1).value());
+  ASSERT_FALSE(node.reclamation->purge_pass(1).value());
+
+  const Bytes sealed = node.bytes_of(node.file(6, 1));
+  ASSERT_EQ(node.pass().rewritten, 1U);
+  node.pass();
+  EXPECT_EQ(node.bytes_of(node.file(6, 1)), sealed);
+
+  node.checkpoint();
+  node.pass();
+  EXPECT_LT(node.bytes_of(node.file(6, 1)).size(), sealed.size());
+}
+
 TEST(Purge, RemovesEntriesAndDeadRecordsBelowTheThresholdOnceTheFloorAllows) {
   ReclamationNode node;
   node.settings.min_dead_pct = 90;
