@@ -136,6 +136,22 @@ def test_a_key_that_is_a_number_does_not_erase_a_partition_of_an_earlier_topic_u
 
 
 @pytest.mark.full
+def test_nor_does_it_if_the_sink_has_yet_to_commit_the_earlier_topic(make_broker, bucket):
+    broker = make_broker(**bucket.settings("orders", **MAINTAINED), **kafka_env()).start()
+    listing = {"op": "getPrefix", "ns": "queen-s3", "prefix": "mirror:"}
+    wait_until(lambda: broker.post("/api/v1/system/kv", [listing]).json()["results"][0]["rows"])
+    broker.terminate()
+
+    kafka = Kafka(bootstrap_of(broker.start(QUEEN_S3_EMBEDDED="false")), broker)
+    kafka.produce(kafka.topic(name="orders"), [{"key": "cust-7", "value": "1"}])
+    assert broker.session.delete(broker.url("/api/v1/resources/queues/orders")).ok
+    kafka.topic(config=KEYED, name="orders")
+    refused = broker.post(erasure_path("0"), {})
+    assert refused.status_code == 409
+    assert "wholePartition" in refused.text
+
+
+@pytest.mark.full
 def test_erasing_a_key_of_an_earlier_keyed_topic_is_incomplete_if_the_numbered_one_has_it(make_broker, bucket):
     topic = RecreatedTopic(make_broker, bucket)
     topic.fill("keyed", "cust-7", "cust-8")

@@ -104,7 +104,13 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
   return end ? parse_iso_micros(end->t_end) : std::nullopt;
 }
 
+std::string deleted_topic_key(std::string_view queue) {
+  return "numbered:" + std::string(queue);
+}
+
 bool lake_has_earlier_keys(const store::View& view, std::string_view tenant, std::string_view queue) {
+  if (sink_row(view, tenant, deleted_topic_key(queue))) return true;
+
   const store::Queue* present = view.find_queue(tenant, queue);
   const std::int64_t created_at = present != nullptr && present->row ? present->row->created_at : INT64_MAX;
 

@@ -45,6 +45,8 @@ std::optional<std::int64_t> mirrored_before_us(const store::View& view, std::str
 std::optional<std::int64_t> mirrored_from_us(const store::View& view, std::string_view tenant,
                                              std::string_view queue, std::string_view sink);
 
+// The key of a row that says that a numbered Kafka topic of this name was deleted while a sink mirrored it.
+std::string deleted_topic_key(std::string_view queue);
 // Returns whether the queue's lake may have rows with Kafka record keys that came from a deleted queue of the
 // same name.
 bool lake_has_earlier_keys(const store::View& view, std::string_view tenant, std::string_view queue);

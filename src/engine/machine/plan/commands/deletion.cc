@@ -5,6 +5,7 @@
 #include "machine/commands/missing_labels.h"
 #include "machine/model/system_namespaces.h"
 #include "machine/model/tenant_rows.h"
+#include "machine/model/topic.h"
 #include "machine/model/upgrade.h"
 #include "machine/plan/consume/redriven.h"
 #include "machine/plan/cycle.h"
@@ -53,6 +54,11 @@ void pass_on_to_name(Cycle& cycle, const std::string& tenant, const std::string&
                   encrypted ? std::optional<std::string>("true") : std::nullopt);
   set_row_of_name(cycle, tenant, kUnlabeledNamespace, queue,
                   missing_labels_to_keep(cycle.view, tenant, queue));
+
+  // The sink may commit the topic's first rows only after the name has a new queue.
+  const auto topic = find_topic(cycle.view, tenant, queue);
+  if (topic && topic->declared && !topic->keyed && !sinks_mirroring(cycle.view, tenant, queue).empty())
+    set_row_of_name(cycle, tenant, kSinkNamespace, deleted_topic_key(queue), "true");
 }
 
 // Returns the first `limit` keys that the purge must remove from a table of tenants.
