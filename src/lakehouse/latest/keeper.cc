@@ -262,11 +262,7 @@ Task<Outcome<void>> Keeper::mark() {
   if (!is_in_glue && last.stamp != 0 && history_.now < pointer.changed_at + job_.sink.unit.glue.wait_us)
     co_return {};
 
-  Workspace work = workspace();
-  const auto copied =
-      co_await work.upload_as(std::string(kSignedPointerName), encode_signed(pointer), "application/json");
-  if (!copied) co_return copied;
-
+  if (const auto copied = co_await write_signed_copy(); !copied) co_return copied;
   pointer.marks.push_back({.stamp = pointer.stamp,
                            .state = pointer.state,
                            .erased_index = pointer.erased_index,
@@ -334,6 +330,9 @@ Task<Outcome<void>> Keeper::act() {
     return !table_->is_on() || !table_->damage.empty() ||
            history_.now >= table_->pointer->refreshed_at + interval_us();
   };
+  // The plan says again if it cannot rebuild a damaged table. Otherwise the status would ask an operator for
+  // the rebuild that is running, and each request would end it.
+  if (!table_->damage.empty() && failure_.starts_with(table_->damage)) failure_.clear();
   const Plan expected = plan_for(applied_situation(job_, history_), *table_);
   show(expected);
   if (expected.status && expected.status->phase == sink::LatestPhase::failed)
@@ -367,8 +366,7 @@ Task<Outcome<void>> Keeper::replace_state(std::optional<State> state) {
   co_return co_await commit(*std::move(next));
 }
 
-// The pointer exists before any object does, and its copy before any row, so that sweeps and erasures always
-// find those.
+// The pointer and its copy exist before any other object does, so that sweeps and erasures always find those.
 Task<Outcome<void>> Keeper::begin_table(const Situation& situation, const Plan& plan,
                                         std::uint64_t erased_index) {
   Random& random = job_.sink.random;
@@ -387,6 +385,7 @@ Task<Outcome<void>> Keeper::begin_table(const Situation& situation, const Plan& 
   if (pointer.secret.empty())
     for (int half = 0; half < 2; ++half) pointer.secret += fmt::format("{:016x}", random.secret());
 
+  if (const auto copied = co_await write_signed_copy(); !copied) co_return copied;
   State empty{.working = {.definition = plan.definition, .through = plan.from, .gap = plan.gap}};
   if (const auto begun = co_await replace_state(std::move(empty)); !begun) co_return begun;
   co_return co_await mark();
@@ -448,6 +447,12 @@ Task<Outcome<void>> Keeper::write_pointer(Pointer pointer) {
   table_->pointer = std::move(pointer);
   show_progress();
   co_return {};
+}
+
+Task<Outcome<void>> Keeper::write_signed_copy() {
+  Workspace work = workspace();
+  co_return co_await work.upload_as(std::string(kSignedPointerName), encode_signed(*table_->pointer),
+                                    "application/json");
 }
 
 Task<Outcome<void>> Keeper::write_hint() {

@@ -65,6 +65,7 @@ class Keeper {
 
   Task<Outcome<void>> commit(Table next);
   Task<Outcome<void>> write_pointer(Pointer pointer);
+  Task<Outcome<void>> write_signed_copy();
   Task<Outcome<void>> write_hint();
   Allowance allowance() const;
   std::int64_t interval_us() const;
