@@ -151,6 +151,10 @@ bool LatestChecker::is_damaged(const std::string& queue) const {
   return tables_.contains(queue) && !std::ranges::all_of(tables_.at(queue).keys, is_stored);
 }
 
+bool LatestChecker::is_outdated(const std::string& queue) const {
+  return tables_.contains(queue) && tables_.at(queue).state && tables_.at(queue).state->working.outdated;
+}
+
 void LatestChecker::check_objects(Table& table) {
   const auto& objects = harness_.bucket.objects();
   std::erase_if(table.needed_until_us,

@@ -26,6 +26,8 @@ class LatestChecker {
   std::string pending_work(const std::string& queue) const;
   // Returns whether an object that the table's pointer needs is missing, as it may be after a restore.
   bool is_damaged(const std::string& queue) const;
+  // Whether it has rows that the history table has since decoded.
+  bool is_outdated(const std::string& queue) const;
 
  private:
   struct Table {

@@ -524,7 +524,9 @@ void MixedModel::check_erasure(const Change& change) {
   if (!is_open(Request::Kind::erase, change.where))
     harness_->trace.violate("only a request erases", "{}", change.where.partition);
   partitions_.at(change.where).erased_as_key =
-      change.old_queue.kind == QueueKind::keyed && change.queue.kind == QueueKind::keyed;
+      change.old_queue.kind == QueueKind::keyed && change.queue.kind == QueueKind::keyed &&
+      !is_open(Request::Kind::erase, change.where,
+               [](const Request& request) { return request.whole_partition; });
   const auto is_staged = [&](const Record& record) {
     return record.kind == Record::Kind::staged && record.where == change.where &&
            record.accepted_us < now->before && record.fate == Record::Fate::unknown && !record.offset;

@@ -53,6 +53,7 @@ class MixedModel {
     std::int64_t first = -1, last = INT64_MAX;
     RetentionRules retention = {};
     std::int64_t began_us = 0, ended_us = INT64_MAX;  // log time
+    bool whole_partition = false;                     // of an erasure
   };
   struct Message {
     std::size_t record = 0;

@@ -249,9 +249,7 @@ class MixedRun {
         const QueueState& now = turn.queue();
         const bool has_lost = now.records_lost > 0 || now.has_unknown_loss ||
                               (stage_.model.is_restored() && now.pointer.expired_before > 0);
-        const bool is_outdated =
-            stage_.harness.node.sink_status(0).contains("decoded older messages, and a rebuild");
-        if (has_lost || is_outdated) co_await acknowledge_gaps(turn);
+        if (has_lost || auditor_.latest().is_outdated(queue)) co_await acknowledge_gaps(turn);
         co_await wait_for("a latest table catches up", fmt::format("{} in {}", work, queue));
       }
     }

@@ -163,9 +163,9 @@ Task<void> purge(Turn turn) {
 }
 
 Task<void> erase(Turn turn) {
-  const Request request{Request::Kind::erase, turn.where};
+  const Request request{.kind = Request::Kind::erase, .where = turn.where, .whole_partition = !turn.keyed()};
   machine::EraseCommand body{turn.where.queue, turn.where.partition};
-  body.whole_partition = !turn.keyed();
+  body.whole_partition = request.whole_partition;
   co_await order_removal(turn, "an erasure", request, std::move(body));
 }
 
