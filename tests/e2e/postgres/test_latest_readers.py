@@ -17,7 +17,7 @@ from waiting import wait_until
 
 pytestmark = [pytest.mark.full, pytest.mark.long, pytest.mark.timeout(1800)]
 
-ACCOUNTS = 10_000  # a tenth of those at pgbench's smallest scale
+ACCOUNTS = 100_000
 ROWS = {"pgbench_accounts": ACCOUNTS, "pgbench_branches": 1, "pgbench_tellers": 10}
 PATIENCE_SECONDS = 300
 
@@ -105,7 +105,6 @@ def test_every_reader_finds_the_rows_of_the_database_and_none_a_half_copied_tabl
 
     database = postgres.database()
     assert pgbench(database, "--initialize").returncode == 0
-    database.sql("DELETE FROM pgbench_accounts WHERE aid % 10 <> 0")
     settings = bucket.settings("*")  # for the readers
     broker = make_broker(
         **bucket.aws_variables(),
@@ -113,7 +112,7 @@ def test_every_reader_finds_the_rows_of_the_database_and_none_a_half_copied_tabl
         QUEEN_S3_MAX_WINDOW_MS="3000",
     ).start()
     properties = {**keys_of(settings), "s3.endpoint": settings["QUEEN_S3_ENDPOINT"], "s3.region": "us-east-1"}
-    source = Source(broker, database).put(*(table(name, {"hash": 4}) for name in ROWS), snapshotChunkRows=50)
+    source = Source(broker, database).put(*(table(name, {"hash": 4}) for name in ROWS), snapshotChunkRows=500)
 
     disturbances = [
         (lambda: None, [broker]),
@@ -121,22 +120,19 @@ def test_every_reader_finds_the_rows_of_the_database_and_none_a_half_copied_tabl
         (lambda: resync_connector(broker, source.name), [broker, postgres]),
         (lambda: [database.sql(migration) for migration in MIGRATIONS[1:]], [broker]),
     ]
-    with Poller(broker, properties).running() as poller:
-        # The load pauses after each copy, because an unoptimised build has no CPU to spare for a paced refresh.
+    with Poller(broker, properties).running() as poller, under_load(database):
         for begin_copy, victims in disturbances:
-            with under_load(database):
-                begin_copy()
-                wait_half_copied(source)
-                kill_and_restart(*victims)
-                source.catch_up(PATIENCE_SECONDS)
+            begin_copy()
+            wait_half_copied(source)
+            kill_and_restart(*victims)
+            source.catch_up(PATIENCE_SECONDS)
             wait_latest_complete(broker, "pgbench_accounts", PATIENCE_SECONDS)
 
         # These fall among plain refreshes.
-        with under_load(database):
-            for victim in (broker, postgres):
-                poller.wait_version()
-                kill_and_restart(victim)
+        for victim in (broker, postgres):
             poller.wait_version()
+            kill_and_restart(victim)
+        poller.wait_version()
 
     source.settle(PATIENCE_SECONDS)
     for name in ROWS:
