@@ -194,8 +194,8 @@ TEST(WindowCuts, WideStraysKeepNoFrequentFieldFromItsColumn) {
   constexpr std::size_t kStrays = 12, kFirstStray = 1'300;
   Payloads payloads(kFirstStray, R"({"m":{"a":1}})");
   for (std::size_t stray = 0; stray < kStrays; ++stray) {
-    std::vector<std::string> members;
-    for (int key = 0; key < 300; ++key) members.push_back(fmt::format(R"("s{}k{}":1)", stray, key));
+    std::vector<std::string> members(300);
+    for (int key = 0; std::string& member : members) member = fmt::format(R"("s{}k{}":1)", stray, key++);
     payloads.push_back(fmt::format(R"({{"m":{{{}}}}})", fmt::join(members, ",")));
   }
   payloads.resize(payloads.size() + 50, R"({"m":{"a":1,"late":1}})");

@@ -33,6 +33,8 @@ TEST(Rewrite, WaitsForCheckpointBegunAfterLivenessScan) {
 // A snapshot of that checkpoint would end with this file, and so needs its entry parts.
 TEST(Purge, KeepsTheFileThatTheCheckpointListsLast) {
   ReclamationNode node;
+  node.options.segment_bytes = 1U << 20;
+  node.must_start();
   ASSERT_TRUE(node.append(6, 2, 0, {"live"}));
   node.checkpoint();
   node.reclamation->begin_purge({node.written});
