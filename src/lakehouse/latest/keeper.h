@@ -31,8 +31,8 @@ class Keeper {
   Keeper(const Keeper&) = delete;
   ~Keeper() { count_unswept(0); }
 
-  // Starts a pass if one may be due. Call it often. The history table will get no record before
-  // `complete_through`, and `now` is the log time.
+  // Starts a pass if one may be due. Call it often. Each record before `complete_through` is in the
+  // history table or counted as lost, and `now` is the log time.
   void follow(const sink::Committed& history, std::int64_t complete_through, std::int64_t now);
   // For a queue that does not exist, returns whether its table needs no work for now.
   bool is_idle(const sink::Committed& history) const;

@@ -37,7 +37,6 @@ class Planner {
 
     plan_.status.emplace();
     plan_.needs_history_from = working() != nullptr ? working()->through : 0;
-    if (working() != nullptr) plan_.status->keyless = working()->keyless;
     if (is_readable()) plan_.status->complete_through = table_.pointer->through;
 
     const bool has_range = key() == KeyKind::source ? choose_range_of_source() : choose_range_of_messages();
@@ -104,8 +103,11 @@ class Planner {
 
     // The history table may be complete further, but only for this log. A broker that is restored from
     // another can add messages from the end of the last window on.
-    plan_.to = history_.t_end;
-    plan_.publishes = true;
+    plan_.to = std::min(history_.t_end, in_.history.complete_through);
+
+    // Readers get no table that lacks what the history had at the request, or that is older than the last.
+    const std::int64_t seen_through = table_.is_on() ? table_.pointer->through : 0;
+    plan_.publishes = plan_.to >= std::min(history_.t_end, std::max(in_.request->requested_at, seen_through));
     return true;
   }
 

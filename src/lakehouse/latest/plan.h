@@ -3,7 +3,8 @@
 //
 // A version is published only if it is the result of all messages before its time:
 //
-//   - The history table is complete through that time. An entry of the log has one time, so none is split.
+//   - The history table is complete through that time, and its losses until then have been counted. An entry
+//     of the log has one time, so none is split.
 //   - No message is known to be missing, or an operator has accepted that.
 //   - Nor is it known to have the events of several tables, or rows that a rebuild would change. If that
 //     rebuild loses nothing, it begins by itself.

@@ -143,6 +143,7 @@ Task<Outcome<Table>> upload_state(Workspace& work, const Table& present, std::op
   pointer.rows = published.rows();
   pointer.files = published.files.size();
   pointer.bytes = published.bytes();
+  pointer.keyless = published.keyless;
 
   const std::uint64_t all_bytes = present.pointer->stored_bytes + work.uploaded_bytes();
   pointer.replaced_bytes += all_bytes - std::min(all_bytes, pointer.stored_bytes);

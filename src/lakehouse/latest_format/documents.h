@@ -197,7 +197,7 @@ struct Pointer {
   // The published version. `table` is the location of its metadata, or empty if there is none.
   std::string table = {};
   std::int64_t through = 0, timestamp_ms = 0;
-  std::uint64_t rows = 0, files = 0, bytes = 0;
+  std::uint64_t rows = 0, files = 0, bytes = 0, keyless = 0;
 
   std::uint64_t erased_index = 0;  // no file has a row of the erasures up to this index of the log
   std::int64_t refreshed_at = 0;
@@ -215,8 +215,8 @@ struct Pointer {
 };
 BOOST_DESCRIBE_STRUCT(Pointer, (),
                       (queue, stamp, state, uuid, secret, began_at, definition, last_shape, repair_at, table,
-                       through, timestamp_ms, rows, files, bytes, erased_index, refreshed_at, changed_at,
-                       stored_bytes, replaced_bytes, last_replaced_bytes, marks, swept))
+                       through, timestamp_ms, rows, files, bytes, keyless, erased_index, refreshed_at,
+                       changed_at, stored_bytes, replaced_bytes, last_replaced_bytes, marks, swept))
 
 std::string encode(const Request& request);
 std::string encode(const Pointer& pointer);

@@ -357,8 +357,7 @@ std::optional<LakeLatest> describe_latest(const Request& request, const Lake& la
   LakeLatest out{.phase = current.phase,
                  .healthy = current.healthy,
                  .key = key_of(rows.request_or_default()),
-                 .interval_seconds = seconds_of(current.interval_us),
-                 .keyless = current.keyless};
+                 .interval_seconds = seconds_of(current.interval_us)};
   if (!current.reason.empty()) out.reason = current.reason;
 
   const auto table = find_latest_table(lake, rows);
@@ -371,6 +370,7 @@ std::optional<LakeLatest> describe_latest(const Request& request, const Lake& la
   out.rows = rows.pointer->rows;
   out.files = rows.pointer->files;
   out.bytes = rows.pointer->bytes;
+  out.keyless = rows.pointer->keyless;
   out.metadata = table->location;
   return out;
 }

@@ -40,10 +40,9 @@ struct LatestReport {
   std::string reason{};
   std::optional<std::int64_t> complete_through{};
   std::int64_t interval_us = 0;
-  std::uint64_t keyless = 0;
   bool operator==(const LatestReport&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(LatestReport, (), (phase, healthy, reason, complete_through, interval_us, keyless))
+BOOST_DESCRIBE_STRUCT(LatestReport, (), (phase, healthy, reason, complete_through, interval_us))
 
 struct QueueReport {
   static constexpr bool kAllRequired = true;

@@ -55,8 +55,7 @@ std::optional<LatestReport> report_latest(const sink::QueueRow& row) {
                       .healthy = row.latest->healthy,
                       .reason = to_valid_utf8(row.latest->reason),
                       .complete_through = row.latest->complete_through,
-                      .interval_us = row.latest->interval_us,
-                      .keyless = row.latest->keyless};
+                      .interval_us = row.latest->interval_us};
 }
 
 NodeReport report_of(const sink::SinkStatus& status) {

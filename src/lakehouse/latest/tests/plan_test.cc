@@ -68,6 +68,16 @@ struct PlanOfMessages : CurrentTable {
   }
 };
 
+TEST_F(PlanOfMessages, GoesOnlyAsFarAsLossesAreCounted) {
+  table.pointer->through = kThrough;
+  in.history.pointer.t_end = kThrough + 10;
+  in.history.complete_through = kThrough + 5;
+  EXPECT_EQ(std::pair(plan().to, plan().publishes), std::pair(kThrough + 5, true));
+
+  in.request->requested_at = kThrough + 7;
+  EXPECT_TRUE(plan().begins_anew && !plan().publishes);
+}
+
 TEST_F(PlanOfMessages, RebuildsOutdatedRowsOnlyIfThatLosesNothing) {
   working().outdated = Gap{.noticed_at = kThrough, .reason = "why"};
   EXPECT_TRUE(plan().begins_anew && plan().publishes && plan().status->healthy);

@@ -36,6 +36,7 @@ Pointer sample_pointer() {
           .rows = 8,
           .files = 9,
           .bytes = 10,
+          .keyless = 22,
           .erased_index = 11,
           .refreshed_at = 12,
           .changed_at = 13,

@@ -56,7 +56,8 @@ Task<JobResult<void>> TableUpkeep::maintain(WindowEngine& engine, std::int64_t s
 
   const Committed& pointer = sequence_.pointer();
   if (pointer.k == 0) co_await erase_from_empty_lake(context_, complete_through(engine, safe_time));
-  latest_.follow(pointer, complete_through(engine, safe_time), safe_time);
+  if (const auto counted_before = engine.losses_known_before())
+    latest_.follow(pointer, std::min(complete_through(engine, safe_time), *counted_before), safe_time);
   if (engine.missing()) co_await latest_.wait();
   if (maintainer_.due(pointer))
     maintainer_.start({.pointer = pointer,

@@ -57,6 +57,31 @@ TEST(WindowEngine, AWindowEndsAtTheFrontier) {
   EXPECT_EQ(driver.all_shipped(), (Pairs{{"a", 0}, {"a", 1}, {"b", 0}}));
 }
 
+TEST(WindowEngine, KnowsALossOnlyOnceTheFrontierHasPassedItsPartition) {
+  FakeLog log;
+  const auto removed = log.push("a");
+  log.push("b");
+  log.push("b");
+  log.push("a");
+  log.tick(100 * kSecond);
+  log.records_per_response = 1;
+  Driver driver(log, small_windows());
+  driver.settle(1);  // discovery
+  log.trim("a", 1);
+  driver.settle(1);  // one read
+
+  driver.engine().force_close();
+  driver.run_to<DiscoverAction>();
+  driver.perform();
+  ASSERT_GT(driver.windows.at(0).bounds.t_end, removed);
+  EXPECT_EQ(driver.engine().uncommitted_lost(), 0U);
+  EXPECT_LE(driver.engine().losses_known_before().value(), removed);
+
+  driver.idle_for(20 * kSecond);
+  EXPECT_EQ(driver.windows.back().lost.size(), 1U);
+  EXPECT_GE(driver.engine().losses_known_before().value(), driver.windows.back().bounds.t_end);
+}
+
 TEST(WindowEngine, StepsOverSilentHoursAndCrossesNoBoundary) {
   FakeLog log;
   log.push("a");

@@ -47,6 +47,7 @@ Action WindowEngine::State::read_step() {
     if (!discovery.next_page) {
       discovery.next_page = first_page();
       discovery.pass_safe_time = kForever;
+      discovery.pass = {.since = discovery.next_page->since_us.value_or(kNever), .frontier = frontier};
     }
     return DiscoverAction{*discovery.next_page};
   }
@@ -111,6 +112,7 @@ void WindowEngine::State::discovered(ChangedPage page) {
   if (!discovery.completed) table.forget_undiscovered();
   discovery.complete_pass();
   discovery.swept = table.size();
+  if (!relisting) relisting = discovery.pass;
   move_frontier();
 }
 
@@ -143,7 +145,13 @@ void WindowEngine::State::queue_not_found(const ChangedPage& page) {
 void WindowEngine::State::move_frontier() {
   const bool unread = table.pass_frontier(read_to);
   if (!unread && t_prev) read_to = std::max(read_to, discovery.listed_until());
-  if (!table.has_gaps()) frontier = read_to;
+
+  if (!table.has_gaps()) {
+    frontier = read_to;
+    if (relisting && frontier >= relisting->since)
+      losses_known_before = std::max(losses_known_before, std::exchange(relisting, std::nullopt)->frontier);
+    if (!unread) losses_known_before = frontier;
+  }
   update_complete_through();
 }
 

@@ -17,6 +17,14 @@ namespace queen::sink {
 
 namespace detail {
 
+// Retention may remove records between their listing and their read. If their partition was last written
+// after the frontier, no gap shows that yet. But a later pass lists its new start, unless it was last written
+// before `since`, and then the gap shows once the frontier is there.
+struct Relisting {
+  std::int64_t since = kNever;     // of the pass
+  std::int64_t frontier = kNever;  // when it began
+};
+
 // The state of discovery. A pass is one listing, in pages, of the partitions that have changed.
 struct Discovery {
   bool wanted = true;   // no window closes, and nothing is read, before another pass is complete
@@ -28,6 +36,7 @@ struct Discovery {
   // The pass that is under way. Its safe time is that of its first page, since later pages are read later.
   std::optional<ChangedRequest> next_page;
   std::int64_t pass_safe_time = kForever;
+  Relisting pass;
 
   bool completed = false;                         // a pass has been completed since the start
   std::int64_t safe_time = kNever;                // of the last complete pass
@@ -119,6 +128,8 @@ struct WindowEngine::State {
   std::int64_t read_to = detail::kNever;  // the reads have passed every older record
   // Equals `read_to`, except that it stays behind while the table has gaps that a fetch has yet to explain.
   std::int64_t frontier = detail::kNever;
+  std::int64_t losses_known_before = detail::kNever;
+  std::optional<detail::Relisting> relisting;  // the first complete pass whose `since` the frontier is before
   bool stalled = false;  // the last read or fetch has failed; it is repeated after the polling interval
   detail::WindowBuffer buffer;
 };

@@ -236,6 +236,13 @@ std::optional<std::int64_t> WindowEngine::complete_through() const {
   return state_->complete_through;
 }
 
+std::optional<std::int64_t> WindowEngine::losses_known_before() const {
+  const State& s = *state_;
+  if (s.missing) return detail::kForever;
+  if (s.discovery.wanted) return std::nullopt;
+  return std::max<std::int64_t>(0, std::min(s.losses_known_before, s.discovery.listed_until()));
+}
+
 EngineStatus WindowEngine::status() const {
   State& s = *state_;
   s.update_complete_through();

@@ -234,6 +234,9 @@ class WindowEngine {
   EngineStatus status() const;
   std::uint64_t buffered_weight() const;  // bytes of the records not yet in a closed window; O(1)
   std::optional<std::int64_t> complete_through() const;
+  // Returns the time before which every record that left the log unread has been noticed. A window may end
+  // later than that. It is unset while a pass is wanted, as after each commit.
+  std::optional<std::int64_t> losses_known_before() const;
 
  private:
   struct State;

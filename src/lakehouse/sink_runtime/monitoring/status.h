@@ -98,9 +98,8 @@ struct LatestStatus {
   // The published table is the result of the messages before this log time, in µs.
   std::optional<std::int64_t> complete_through = {};
   std::int64_t interval_us = 0;  // the expected time between two refreshes
-  std::uint64_t keyless = 0;     // messages that lack the key
 };
-BOOST_DESCRIBE_STRUCT(LatestStatus, (), (phase, healthy, reason, complete_through, interval_us, keyless))
+BOOST_DESCRIBE_STRUCT(LatestStatus, (), (phase, healthy, reason, complete_through, interval_us))
 
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
