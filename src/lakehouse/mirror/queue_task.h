@@ -32,6 +32,9 @@ class QueueTask {
   const std::string& queue() const { return context_.queue; }
   // Returns true from the claim of the lease until its release.
   bool held() const { return context_.row.owned_here; }
+  // A queue that does not exist is in no node's share, so it is never handed off. That would end the
+  // maintenance of its table each time.
+  bool is_in_share() const { return held() && !context_.absent; }
   std::uint64_t buffered() const { return context_.row.buffered_bytes; }
   QueueState state() const { return context_.row.state; }
 

@@ -298,7 +298,7 @@ Task<void> SinkUnit::rebalance_loop() {
 void SinkUnit::rebalance() {
   std::vector<HeldQueue> held;
   for (const auto& [name, task] : queues_) {
-    if (task->held()) held.push_back({.name = name, .buffered = task->buffered()});
+    if (task->is_in_share()) held.push_back({.name = name, .buffered = task->buffered()});
   }
   const std::size_t share = sink_.share();
   const auto chosen = sink_.rebalancer.evaluate(sink_.executor.clock().mono_us(), share, held);
