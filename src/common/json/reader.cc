@@ -41,6 +41,22 @@ class Validator {
     }
   }
 
+  const char* scalar(const char* at) const {
+    bool escaped = false;
+    switch (*at) {
+      case '"':
+        return string_rest(at + 1, escaped);
+      case 't':
+        return literal(at, "true");
+      case 'f':
+        return literal(at, "false");
+      case 'n':
+        return literal(at, "null");
+      default:
+        return *at == '-' || is_digit(*at) ? number(at) : nullptr;
+    }
+  }
+
   // Consumes one value. The caller must skip leading whitespace.
   [[gnu::noinline, gnu::flatten]] const char* value(const char* at) {
     depth_ = 0;
@@ -109,22 +125,6 @@ class Validator {
       if (object) at = name(at);
     }
     return nullptr;
-  }
-
-  const char* scalar(const char* at) const {
-    bool escaped = false;
-    switch (*at) {
-      case '"':
-        return string_rest(at + 1, escaped);
-      case 't':
-        return literal(at, "true");
-      case 'f':
-        return literal(at, "false");
-      case 'n':
-        return literal(at, "null");
-      default:
-        return *at == '-' || is_digit(*at) ? number(at) : nullptr;
-    }
   }
 
   // Consumes the closing bracket, or a comma and the start of the next value.
@@ -235,7 +235,7 @@ inline void JsonScanner::skip_whitespace() {
   at_ = Validator(end_).whitespace(at_);
 }
 
-bool JsonScanner::value(JsonValue& out) {
+[[gnu::flatten]] bool JsonScanner::value(JsonValue& out) {
   if (!ok_) return false;
   skip_whitespace();
   if (at_ == end_) return fail();
@@ -243,8 +243,9 @@ bool JsonScanner::value(JsonValue& out) {
   out.kind = kind_of(*from);
   out.escaped = false;
   Validator validator(end_);
-  const char* after =
-      out.kind == JsonKind::string ? validator.string_rest(from + 1, out.escaped) : validator.value(from);
+  const char* after = out.kind == JsonKind::string  ? validator.string_rest(from + 1, out.escaped)
+                      : out.kind < JsonKind::string ? validator.scalar(from)
+                                                    : validator.value(from);
   if (after == nullptr) return fail();
   out.text = {from, static_cast<std::size_t>(after - from)};
   at_ = after;
@@ -286,7 +287,7 @@ bool JsonScanner::next_element() {
   return next(']');
 }
 
-bool JsonScanner::next_field(JsonValue& key) {
+[[gnu::flatten]] bool JsonScanner::next_field(JsonValue& key) {
   if (!next('}')) return false;
   if (*at_ != '"') return fail();
   key = {JsonKind::string, false, {}};

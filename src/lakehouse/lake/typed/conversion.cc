@@ -44,6 +44,9 @@ Cell to_boolean(const JsonValue& value) {
 template <class Integer>
 Cell to_integer(const JsonValue& value) {
   using Limits = std::numeric_limits<Integer>;
+  if (value.kind == JsonKind::number)
+    if (const auto literal = to_number<Integer>(value.text)) return *literal;
+
   const auto text = number_of(value);
   const auto number = text ? unscaled_of(*text, Limits::digits10 + 1, 0) : std::nullopt;
   if (!number || *number < Limits::min() || *number > Limits::max()) return {};
