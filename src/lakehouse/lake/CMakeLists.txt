@@ -36,6 +36,7 @@ queen_add_module(lake
   parquet/plain_writer.cc
   parquet/reader.cc
   parquet/schema.cc
+  parquet/sorted_keys.cc
   parquet/splice.cc
   parquet/statistics.cc
   parquet/writer.cc)

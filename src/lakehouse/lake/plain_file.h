@@ -9,8 +9,10 @@
 // after an error. Errors: corrupt, unavailable (out of memory).
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -22,12 +24,22 @@ namespace queen::lake {
 
 struct LeafCell;
 
+// Rows are sorted by keys of bytes. Most are one integer, which is far cheaper to encode as such. So a key is
+// in one of two hidden columns, and the other is NULL.
+struct KeyColumns {
+  int bytes = 0, integer = 0;  // their ids
+};
+// Such a key is this byte, and then the integer: big-endian, with the sign bit inverted.
+inline constexpr char kIntegerKeyTag = 0x20;
+using IntegerKey = std::array<char, 1 + sizeof(std::int64_t)>;
+IntegerKey key_of_integer(std::int64_t integer);
+std::optional<std::int64_t> integer_of_key(BytesView key);
+
 struct PlainSchema {
   std::vector<Column> columns;  // with their field ids
   // The columns from this position on are read by no query.
   std::size_t first_hidden = SIZE_MAX;
-  // The id of a hidden binary column whose values ascend, and which has no NULL.
-  int sorted_by = 0;
+  KeyColumns sorted_by = {};
   Codec codec = Codec::zstd;
   // Of a new row group. A splice keeps those with half to one and a half times as many.
   std::uint64_t group_rows = 1 << 20;
@@ -63,21 +75,21 @@ class PlainReader {
   virtual Status read(std::uint64_t index, std::vector<LeafCell>& row) = 0;
 };
 
-// Finds values in the column by which a file is sorted.
-class SortedColumn {
+// Finds the rows of keys in a file.
+class SortedKeys {
  public:
   struct Place {
-    std::uint64_t row = 0;  // the first whose value is not lower, or else the number of rows
+    std::uint64_t row = 0;  // the first whose key is not lower, or else the number of rows
     bool is_equal = false;
   };
 
   // `file` must outlive the result.
-  static Result<std::unique_ptr<SortedColumn>> open(BytesView file, int id);
-  virtual ~SortedColumn() = default;
+  static Result<std::unique_ptr<SortedKeys>> open(BytesView file, KeyColumns columns);
+  virtual ~SortedKeys() = default;
 
   virtual std::uint64_t rows() const = 0;
-  // `value` is not lower than that of the call before.
-  virtual Result<Place> find(BytesView value) = 0;
+  // `key` is not lower than that of the call before.
+  virtual Result<Place> find(BytesView key) = 0;
 };
 
 // Consecutive rows of one input.

@@ -10,7 +10,7 @@ Status FileMerge::open() {
   is_open_ = true;
   if (parts_.file.empty()) return {};
 
-  auto keys = lake::SortedColumn::open(parts_.file, kRowKeyFieldId);
+  auto keys = lake::SortedKeys::open(parts_.file, parts_.layout.schema().sorted_by);
   if (!keys) return std::move(keys).error();
   keys_ = *std::move(keys);
   old_rows_ = keys_->rows();
@@ -55,7 +55,7 @@ Result<bool> FileMerge::step(std::uint64_t bytes) {
     if (parts_.changes.is_fetch_due()) return true;
     const Change* change = *next != nullptr && (!parts_.end || (*next)->key < *parts_.end) ? *next : nullptr;
 
-    Result<lake::SortedColumn::Place> place = lake::SortedColumn::Place{.row = old_rows_};
+    Result<lake::SortedKeys::Place> place = lake::SortedKeys::Place{.row = old_rows_};
     if (change != nullptr && keys_) place = keys_->find(change->key);
     if (!place) return place.error();
     INVARIANT(place->row >= old_index_, "a change is for row {}, which has been passed", place->row);

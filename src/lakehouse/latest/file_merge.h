@@ -59,7 +59,7 @@ class FileMerge {
   const Parts parts_;
   bool is_open_ = false, is_done_ = false, has_changed_ = false;
 
-  std::unique_ptr<lake::SortedColumn> keys_;
+  std::unique_ptr<lake::SortedKeys> keys_;
   std::optional<RowDecoder> labels_, whole_rows_;
   std::uint64_t old_rows_ = 0, old_index_ = 0;
 

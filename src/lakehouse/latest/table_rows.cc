@@ -151,13 +151,17 @@ class RowEditor {
   }
 
   Task<Outcome<void>> splice(const std::vector<BytesView>& inputs, std::span<const lake::RowRun> runs) {
-    auto splice = lake::Splice::open(layout_.schema(), inputs, runs);
-    if (!splice) co_return failed(splice.error().what);
-
+    std::unique_ptr<lake::Splice> splice;
     Result<Bytes> content;
-    const auto copied = co_await work_.run([&](std::uint64_t bytes) {
-      Result<bool> is_done = (*splice)->step(bytes);
-      if (is_done.value_or(false)) content = std::exchange(*splice, nullptr)->finish();
+    const auto copied = co_await work_.run([&](std::uint64_t bytes) -> Result<bool> {
+      if (!splice) {
+        auto opened = lake::Splice::open(layout_.schema(), inputs, runs);
+        if (!opened) return std::move(opened).error();
+        splice = *std::move(opened);
+      }
+
+      Result<bool> is_done = splice->step(bytes);
+      if (is_done.value_or(false)) content = std::exchange(splice, nullptr)->finish();
       return is_done;
     });
     if (!copied) co_return copied;

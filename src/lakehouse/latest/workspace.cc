@@ -1,5 +1,6 @@
 #include "latest/workspace.h"
 
+#include "base/async/give_way.h"
 #include "s3/digests.h"
 #include "sink_runtime/bucket/bucket_calls.h"
 #include "sink_runtime/context/on_builder.h"
@@ -9,6 +10,17 @@ namespace {
 
 std::unexpected<sink::TableError> damaged_object(std::string_view key, std::string_view why) {
   return std::unexpected(sink::TableError{.stop = sink::cannot_read(key, why), .damaged = true});
+}
+
+// Offers the core to clients' requests about every 50 µs.
+Result<bool> step_in_slices(const Workspace::Step& step, std::uint64_t bytes) {
+  constexpr std::uint64_t kSliceBytes = 16 << 10;
+  Result<bool> is_done = false;
+  for (std::uint64_t done = 0; done < bytes && is_done && !*is_done; done += kSliceBytes) {
+    is_done = step(kSliceBytes);
+    give_way();
+  }
+  return is_done;
 }
 
 }  // namespace
@@ -49,7 +61,7 @@ Task<Outcome<void>> Workspace::run(Step step) {
     std::int64_t used_us = 0;
     const auto timed = [&] {
       const std::int64_t before_us = clock.thread_cpu_us();
-      Result<bool> is_done = step(bytes);
+      Result<bool> is_done = step_in_slices(step, bytes);
       used_us = clock.thread_cpu_us() - before_us;
       return is_done;
     };

@@ -88,13 +88,14 @@ Result<RowDecoder> RowDecoder::open(const RowLayout& layout, BytesView file, Par
     columns.assign(layout.typed().begin(), layout.typed().end());
 
   const std::vector<Column> others =
-      part == Part::keys ? layout.columns_with({kRowKeyFieldId})
+      part == Part::keys ? layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId})
       : part == Part::labels
-          ? layout.columns_with({kRowKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId})
-          : layout.columns_with({kRowKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId, kSchemaFieldId,
-                                 kFieldsFieldId, kOffsetFieldId, kTransactionIdFieldId, kPayloadFieldId,
-                                 kKeyFieldId, kValueFieldId, kTimestampFieldId, kHeadersFieldId,
-                                 kDecodedKeyFieldId});
+          ? layout.columns_with(
+                {kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId})
+          : layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId,
+                                 kGenFieldId, kSchemaFieldId, kFieldsFieldId, kOffsetFieldId,
+                                 kTransactionIdFieldId, kPayloadFieldId, kKeyFieldId, kValueFieldId,
+                                 kTimestampFieldId, kHeadersFieldId, kDecodedKeyFieldId});
   columns.insert(columns.end(), others.begin(), others.end());
 
   RowDecoder decoder(layout, std::move(columns), part);
@@ -113,6 +114,8 @@ Result<Change> RowDecoder::read(std::uint64_t index) {
     if (lake::is_null(cell.value)) continue;
     const int id = leaf_ids_[cell.leaf];
     if (id == kRowKeyFieldId) change.key = bytes_in(cell.value);
+    if (id == kIntegerKeyFieldId)
+      change.key = BytesView(integer_key_ = lake::key_of_integer(number_in(cell.value)));
     if (id == lake::kPartitionFieldId) partition = bytes_in(cell.value);
     if (id == lake::kTsFieldId) change.ts = number_in(cell.value);
     if (id == kGenFieldId) change.gen = static_cast<std::uint64_t>(number_in(cell.value));

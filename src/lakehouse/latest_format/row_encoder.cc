@@ -55,7 +55,9 @@ const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
     add(are_cells_enough ? std::nullopt : std::optional(change.fields));
   }
 
-  add(change.key);
+  const auto integer = lake::integer_of_key(change.key);
+  add(integer ? std::nullopt : std::optional(change.key));
+  add(integer);
   return row_;
 }
 

@@ -6,15 +6,15 @@
 
 #include "base/ids.h"
 #include "base/strings.h"
+#include "lake/plain_file.h"
 #include "s3/digests.h"
 
 namespace queen::latest {
 namespace {
 
-constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = 0x20, kNumberTag = 0x30,
-               kTextTag = 0x40, kUuidTag = 0x41, kNestedTag = 0x50;
+constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = lake::kIntegerKeyTag,
+               kNumberTag = 0x30, kTextTag = 0x40, kUuidTag = 0x41, kNestedTag = 0x50;
 
-constexpr std::uint64_t kSignBit = 1ULL << 63;
 constexpr std::size_t kTextBytesMax = 96, kKeptTextBytes = 64, kDigestDigits = 40;
 static_assert(kKeptTextBytes + kDigestDigits > kTextBytesMax, "a shortened text would equal a whole one");
 
@@ -67,8 +67,7 @@ void append_number_part(Bytes& key, const JsonValue& value) {
     if (!integer) return append_text_part(key, kNumberTag, text);
   }
 
-  key += kIntegerTag;
-  append_be(key, static_cast<std::uint64_t>(*integer) ^ kSignBit);
+  key += BytesView(lake::key_of_integer(*integer));
 }
 
 // Appends the parts of all scalars in the scanner's next value, with its brackets.
@@ -129,8 +128,7 @@ BytesView text_of_key(BytesView key, Bytes& storage) {
   const BytesView value = key.substr(1);
   storage.clear();
 
-  if (key.front() == kIntegerTag && value.size() == sizeof(std::uint64_t))
-    storage = std::to_string(static_cast<std::int64_t>(load_be<std::uint64_t>(value.data()) ^ kSignBit));
+  if (const auto integer = lake::integer_of_key(key)) storage = std::to_string(*integer);
   if (key.front() == kUuidTag && value.size() == sizeof(Uuid)) {
     Uuid uuid;
     std::ranges::copy(value, uuid.bytes.begin());

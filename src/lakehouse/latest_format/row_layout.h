@@ -21,6 +21,7 @@
 namespace queen::latest {
 
 inline constexpr int kRowKeyFieldId = 90, kGenFieldId = 91, kSchemaFieldId = 92, kFieldsFieldId = 93;
+inline constexpr int kIntegerKeyFieldId = 94;
 inline constexpr int kFirstSourceFieldId = 1000;
 
 // Immutable.
@@ -96,7 +97,9 @@ class RowDecoder {
   Part part_;
   std::unique_ptr<lake::PlainReader> reader_;
   std::vector<lake::LeafCell> row_;
-  Bytes text_, key_text_;  // what the change borrows from, besides the cells
+  // What the change borrows from, besides the cells.
+  Bytes text_, key_text_;
+  lake::IntegerKey integer_key_ = {};
 };
 
 // Returns the type of a source's column, without a name and an id. An open decimal is `decimal(1,0)`.

@@ -7,6 +7,7 @@
 #include <functional>
 #include <tuple>
 
+#include "base/async/give_way.h"
 #include "base/hash.h"
 #include "base/invariant.h"
 
@@ -49,7 +50,10 @@ void ChangeBuffer::add(const Change& change) {
 
 HeldRun ChangeBuffer::take_sorted() {
   const auto start_of = [](const Entry& entry) { return std::tie(entry.head, entry.neck); };
-  std::ranges::sort(entries_, [&start_of](const Entry& one, const Entry& other) {
+  constexpr std::size_t kComparisonsPerTurn = 4096;
+  std::size_t comparisons = 0;
+  std::ranges::sort(entries_, [&](const Entry& one, const Entry& other) {
+    if (++comparisons % kComparisonsPerTurn == 0) give_way();
     if (start_of(one) != start_of(other)) return start_of(one) < start_of(other);
     const Change first = change_in(one.encoded), second = change_in(other.encoded);
     return std::tie(first.key, first.position) < std::tie(second.key, second.position);
@@ -124,14 +128,17 @@ Result<const Change*> RunMerge::peek() {
       if (wanted_) return nullptr;
     }
 
-    if (heap_.empty() && !has_current_) return nullptr;
-    is_ready_ = heap_.empty() || (has_current_ && cursors_[heap_.front()].change.key != current_.key);
+    if (!first_ && !heap_.empty()) {
+      std::ranges::pop_heap(heap_, std::bind_front(&RunMerge::comes_later, this));
+      first_ = heap_.back();
+      heap_.pop_back();
+    }
+    if (!first_ && !has_current_) return nullptr;
+    is_ready_ = !first_ || (has_current_ && cursors_[*first_].change.key != current_.key);
     if (is_ready_) break;
 
-    std::ranges::pop_heap(heap_, std::bind_front(&RunMerge::comes_later, this));
-    take(cursors_[heap_.back()]);
-    to_move_.push_back(heap_.back());
-    heap_.pop_back();
+    take(cursors_[*first_]);
+    to_move_.push_back(*std::exchange(first_, std::nullopt));
   }
   return &current_;
 }
@@ -142,7 +149,7 @@ void RunMerge::supply(Bytes bytes) {
   cursor.stored_from = std::exchange(wanted_, std::nullopt)->range.position;
 }
 
-// Puts the cursor on the heap with its next change, unless it has ended or its next block is wanted.
+// Ranks the cursor by its next change, unless it has ended or its next block is wanted.
 Status RunMerge::advance(std::size_t run) {
   Cursor& cursor = cursors_[run];
   if (run + 1 == cursors_.size() && next_held_ < held_.changes.size())
@@ -157,6 +164,11 @@ Status RunMerge::advance(std::size_t run) {
   cursor.encoded = cursor.rest.substr(0, cursor.rest.size() - in.left());
   cursor.rest = in.rest();
 
+  // Runs of ascending keys hardly overlap, so the cursor that was first mostly stays so.
+  if (to_move_.size() == 1 && (heap_.empty() || !comes_later(run, heap_.front()))) {
+    first_ = run;
+    return {};
+  }
   heap_.push_back(run);
   std::ranges::push_heap(heap_, std::bind_front(&RunMerge::comes_later, this));
   return {};

@@ -105,7 +105,8 @@ class RunMerge {
   const HeldRun held_;
   std::size_t next_held_ = 0;
   std::vector<Cursor> cursors_;       // the last is that of `held_`
-  std::vector<std::size_t> heap_;     // the cursors that have a change
+  std::optional<std::size_t> first_;  // the one with the lowest change, once that is known
+  std::vector<std::size_t> heap_;     // the others that have a change
   std::vector<std::size_t> to_move_;  // those that must advance first
   std::optional<Wanted> wanted_;
 

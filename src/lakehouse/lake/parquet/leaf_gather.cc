@@ -11,6 +11,7 @@
 #include <numeric>
 #include <ranges>
 
+#include "base/async/give_way.h"
 #include "lake/typed/pointer_set.h"
 
 namespace queen::lake {
@@ -19,6 +20,11 @@ namespace {
 // One cell for each row. The value of a NULL means nothing.
 template <class Value>
 struct FlatCells {
+  explicit FlatCells(std::size_t capacity) {
+    definitions.reserve(capacity);
+    values.reserve(capacity);
+  }
+
   // `read(count, definitions, values, present)` works like libparquet's ReadBatch().
   template <class Read>
   void append(std::size_t rows, std::int16_t defined, const Read& read) {
@@ -28,8 +34,9 @@ struct FlatCells {
 
     while (first < values.size()) {
       std::int64_t present = 0;
-      const auto cells = static_cast<std::size_t>(read(static_cast<std::int64_t>(values.size() - first),
-                                                       &definitions[first], &values[first], &present));
+      const auto wanted = static_cast<std::int64_t>(std::min(values.size() - first, kPlainBatchCells));
+      const auto cells =
+          static_cast<std::size_t>(read(wanted, &definitions[first], &values[first], &present));
       if (cells == 0) throw parquet::ParquetException("a column ends early");
 
       // The values move back to their rows, until no NULL is left before them.
@@ -37,6 +44,7 @@ struct FlatCells {
       for (std::size_t row = first + cells; from > first && from < row;)
         if (definitions[--row] == defined) values[row] = values[--from];
       first += cells;
+      give_way();
     }
   }
 
@@ -104,10 +112,34 @@ LeafGather::LeafGather(const GroupReaders& inputs, std::span<const RowRun> runs)
   std::vector<std::size_t> starts(inputs.size());
   std::exclusive_scan(decoded_rows_.begin(), decoded_rows_.end(), starts.begin(), std::size_t{0});
 
+  picked_.reserve(all_decoded_rows());
   for (const RowRun& run : runs)
     for (std::uint64_t row = run.first; row < run.first + run.rows; ++row)
       picked_.push_back(static_cast<std::uint32_t>(starts[run.input] + row));
-  repetitions_.resize(std::max(picked_.size(), std::ranges::max(decoded_rows_)));
+  repetitions_.resize(std::max(picked_.size(), kPlainBatchCells));
+}
+
+std::size_t LeafGather::all_decoded_rows() const {
+  return std::ranges::fold_left(decoded_rows_, std::size_t{0}, std::plus());
+}
+
+// Most rows have no misfit, and use only one of the columns for their key.
+bool LeafGather::write_nulls(int leaf, parquet::ColumnWriter& writer) {
+  constexpr std::int64_t kNullChunkBytesMax = 1024;
+  const auto is_small = [leaf](const auto& input) {
+    return input->metadata()->ColumnChunk(leaf)->total_uncompressed_size() <= kNullChunkBytesMax;
+  };
+  if (!std::ranges::all_of(inputs_, is_small)) return false;
+
+  LeafBatch<parquet::ByteArrayType> batch;
+  for (const auto& input : inputs_)
+    for (const auto reader = input->Column(leaf); batch.read_from(*reader, kPlainBatchCells);)
+      if (!std::ranges::equal(batch.definitions, std::span(repetitions_).first(batch.definitions.size())))
+        return false;
+
+  static_cast<parquet::ByteArrayWriter&>(writer).WriteBatch(std::ssize(picked_), repetitions_.data(),
+                                                            repetitions_.data(), nullptr);
+  return true;
 }
 
 bool LeafGather::write(int leaf, parquet::ColumnWriter& writer) {
@@ -133,7 +165,7 @@ bool LeafGather::write(int leaf, parquet::ColumnWriter& writer) {
       write_numbers<parquet::DoubleType>(leaf, writer);
       return true;
     case parquet::Type::BYTE_ARRAY:
-      return write_strings(leaf, writer);
+      return write_nulls(leaf, writer) || write_strings(leaf, writer);
     default:
       return false;
   }
@@ -143,7 +175,7 @@ template <class Type>
 void LeafGather::write_numbers(int leaf, parquet::ColumnWriter& writer) {
   using Stored = LeafBatch<Type>::Stored;
   const std::int16_t defined = writer.descr()->max_definition_level();
-  FlatCells<Stored> cells;
+  FlatCells<Stored> cells(all_decoded_rows());
   for (std::size_t i = 0; i < inputs_.size(); ++i) {
     const auto reader = std::static_pointer_cast<parquet::TypedColumnReader<Type>>(inputs_[i]->Column(leaf));
     cells.append(decoded_rows_[i], defined,
@@ -166,6 +198,7 @@ void LeafGather::write_numbers(int leaf, parquet::ColumnWriter& writer) {
       present += cells.definitions[position] == defined ? 1 : 0;
     }
     batch.write_to(writer);
+    give_way();
   }
 }
 
@@ -179,7 +212,7 @@ bool LeafGather::write_strings(int leaf, parquet::ColumnWriter& writer) {
   }
 
   const std::int16_t defined = writer.descr()->max_definition_level();
-  FlatCells<std::int32_t> cells;
+  FlatCells<std::int32_t> cells(all_decoded_rows());
   NewDictionary dictionary;
   for (std::size_t i = 0; i < readers.size(); ++i) {
     const parquet::ByteArray* strings = nullptr;
@@ -194,8 +227,9 @@ bool LeafGather::write_strings(int leaf, parquet::ColumnWriter& writer) {
       index += static_cast<std::int32_t>(first);
   }
 
-  FlatCells<std::int32_t> picked{.definitions = std::vector<std::int16_t>(picked_.size()),
-                                 .values = std::vector<std::int32_t>(picked_.size())};
+  FlatCells<std::int32_t> picked(picked_.size());
+  picked.definitions.resize(picked_.size());
+  picked.values.resize(picked_.size());
   for (std::size_t row = 0; row < picked_.size(); ++row) {
     picked.definitions[row] = cells.definitions[picked_[row]];
     if (picked.definitions[row] == defined)

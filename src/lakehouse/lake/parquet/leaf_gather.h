@@ -23,8 +23,10 @@ class LeafGather {
   bool write(int leaf, parquet::ColumnWriter& writer);
 
  private:
+  std::size_t all_decoded_rows() const;
   template <class Type>
   void write_numbers(int leaf, parquet::ColumnWriter& writer);
+  bool write_nulls(int leaf, parquet::ColumnWriter& writer);
   bool write_strings(int leaf, parquet::ColumnWriter& writer);
 
   const GroupReaders& inputs_;

@@ -9,6 +9,7 @@
 #include <parquet/file_writer.h>
 
 #include <algorithm>
+#include <map>
 #include <memory>
 #include <memory_resource>
 #include <type_traits>
@@ -47,6 +48,7 @@ struct PlainOutput {
 
 std::shared_ptr<arrow::io::BufferOutputStream> make_output_stream();
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file);
+std::map<int, int> leaves_by_id(const parquet::SchemaDescriptor& schema);
 
 using GroupReaders = std::vector<std::shared_ptr<parquet::RowGroupReader>>;
 

@@ -67,12 +67,6 @@ class TypedLeafReader final : public LeafReader {
   std::size_t cell_ = 0, value_ = 0;
 };
 
-std::map<int, int> leaves_by_id(const parquet::SchemaDescriptor& schema) {
-  std::map<int, int> leaves;
-  for (int i = 0; i < schema.num_columns(); ++i) leaves[schema.Column(i)->schema_node()->field_id()] = i;
-  return leaves;
-}
-
 class LeafwiseReader final : public PlainReader {
  public:
   LeafwiseReader(BytesView file, std::span<const Column> columns) : file_(open_plain_file(file)) {
@@ -133,58 +127,6 @@ class LeafwiseReader final : public PlainReader {
   std::uint64_t next_row_ = 0, group_end_ = 0;
 };
 
-class BatchedSortedColumn final : public SortedColumn {
- public:
-  BatchedSortedColumn(BytesView file, int id) : file_(open_plain_file(file)) {
-    const std::map<int, int> stored = leaves_by_id(*file_->metadata()->schema());
-    if (!stored.contains(id) ||
-        file_->metadata()->schema()->Column(stored.at(id))->physical_type() != parquet::Type::BYTE_ARRAY)
-      throw parquet::ParquetException("it lacks the column by which it is sorted");
-    leaf_ = stored.at(id);
-  }
-
-  std::uint64_t rows() const override { return static_cast<std::uint64_t>(file_->metadata()->num_rows()); }
-
-  Result<Place> find(BytesView value) override {
-    return catch_parquet(Errc::corrupt, [&]() -> Result<Place> {
-      while (batch_.values.empty() || BytesView(batch_.values.back()) < value)
-        if (!read_batch()) return Place{.row = first_row_};
-
-      // The next value is usually near, so the search begins with short steps.
-      const auto is_lower = [value](const parquet::ByteArray& stored) { return BytesView(stored) < value; };
-      auto rest = std::span(batch_.values).subspan(passed_);
-      std::size_t step = 1;
-      for (; step < rest.size() && is_lower(rest[step - 1]); step *= 2) rest = rest.subspan(step);
-      const auto found = std::ranges::partition_point(rest.first(std::min(step, rest.size())), is_lower);
-
-      passed_ = static_cast<std::size_t>(std::to_address(found) - batch_.values.data());
-      if (passed_ == batch_.values.size()) throw parquet::ParquetException("it is not sorted");
-      return Place{.row = first_row_ + passed_, .is_equal = BytesView(*found) == value};
-    });
-  }
-
- private:
-  bool read_batch() {
-    first_row_ += batch_.values.size();
-    batch_.values.clear();
-    passed_ = 0;
-    if (first_row_ == rows()) return false;
-
-    while (!reader_ || !batch_.read_from(*reader_, kPlainBatchCells))
-      reader_ = file_->RowGroup(next_group_++)->Column(leaf_);
-    if (batch_.values.size() != batch_.definitions.size() || first_row_ + batch_.values.size() > rows())
-      throw parquet::ParquetException("column ", reader_->descr()->name(), " has not one value for each row");
-    return true;
-  }
-
-  const std::unique_ptr<parquet::ParquetFileReader> file_;
-  int leaf_ = 0, next_group_ = 0;
-  std::shared_ptr<parquet::ColumnReader> reader_;
-  LeafBatch<parquet::ByteArrayType> batch_;
-  std::uint64_t first_row_ = 0;  // of the batch
-  std::size_t passed_ = 0;
-};
-
 Result<PlainSummary> summary_of(const parquet::FileMetaData& metadata, std::span<const Column> listed) {
   // Each commit writes the statistics of all files.
   constexpr std::size_t kSummarizedLeavesMax = 32;
@@ -220,6 +162,12 @@ Result<PlainSummary> summary_of(const parquet::FileMetaData& metadata, std::span
 
 }  // namespace
 
+std::map<int, int> leaves_by_id(const parquet::SchemaDescriptor& schema) {
+  std::map<int, int> leaves;
+  for (int i = 0; i < schema.num_columns(); ++i) leaves[schema.Column(i)->schema_node()->field_id()] = i;
+  return leaves;
+}
+
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file) {
   return parquet::ParquetFileReader::Open(
       std::make_shared<arrow::io::BufferReader>(std::make_shared<arrow::Buffer>(file)),
@@ -229,12 +177,6 @@ std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file) {
 Result<std::unique_ptr<PlainReader>> PlainReader::open(BytesView file, std::span<const Column> columns) {
   return catch_parquet(Errc::corrupt, [&] {
     return Result<std::unique_ptr<PlainReader>>(std::make_unique<LeafwiseReader>(file, columns));
-  });
-}
-
-Result<std::unique_ptr<SortedColumn>> SortedColumn::open(BytesView file, int id) {
-  return catch_parquet(Errc::corrupt, [&] {
-    return Result<std::unique_ptr<SortedColumn>>(std::make_unique<BatchedSortedColumn>(file, id));
   });
 }
 

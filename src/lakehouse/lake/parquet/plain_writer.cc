@@ -40,7 +40,7 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
     for (int i = 0; i < schema.num_columns(); ++i) {
       const parquet::ColumnDescriptor& column = *schema.Column(i);
       if (column.physical_type() != parquet::Type::BYTE_ARRAY ||
-          column.schema_node()->field_id() == plain.sorted_by)
+          column.schema_node()->field_id() == plain.sorted_by.bytes)
         builder.disable_dictionary(column.path());
     }
     return builder.compression(parquet::Compression::UNCOMPRESSED)->disable_statistics()->build();
@@ -53,9 +53,11 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
     if (std::cmp_greater_equal(schema.group_node()->FieldIndex(*schema.GetColumnRoot(i)),
                                plain.first_hidden)) {
       builder.disable_statistics(column.path());
-      if (column.schema_node()->field_id() == plain.sorted_by)
+      const int id = column.schema_node()->field_id();
+      if (id == plain.sorted_by.bytes || id == plain.sorted_by.integer)
         builder.disable_dictionary(column.path())
-            ->encoding(column.path(), parquet::Encoding::DELTA_BYTE_ARRAY);
+            ->encoding(column.path(), id == plain.sorted_by.bytes ? parquet::Encoding::DELTA_BYTE_ARRAY
+                                                                  : parquet::Encoding::DELTA_BINARY_PACKED);
     } else if (type == parquet::Type::INT32 || type == parquet::Type::INT64) {
       builder.disable_dictionary(column.path());
       builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);

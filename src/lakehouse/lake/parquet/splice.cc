@@ -29,6 +29,8 @@ class GroupJoiner {
   explicit GroupJoiner(const PlainFormat& format)
       : footer_(parquet::FileMetaDataBuilder::Make(&format.leaves, format.properties)) {}
 
+  void expect_bytes(std::size_t bytes) { content_.reserve(bytes + bytes / 8); }
+
   // Returns the size of the group.
   std::uint64_t add(const StoredGroup& group) {
     const parquet::RowGroupMetaData& stored = *group.reader->metadata();
@@ -113,6 +115,7 @@ class GroupwiseSplice final : public Splice {
 
     for (int i = 0; i < input.file->metadata()->num_row_groups(); ++i)
       groups_.push_back({file, input.file->RowGroup(i)});
+    joiner_.expect_bytes(file.size());
     input.end_group = static_cast<std::uint32_t>(groups_.size());
   }
 

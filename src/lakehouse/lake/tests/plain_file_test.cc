@@ -211,7 +211,7 @@ TEST(PlainFile, RunsMaySpanBatchesAndPages) {
   generator.string_bytes_max = 300;
   generator.large_string_odds = 10'000;
   const std::vector<Column> columns{column(1, string), column(2, int64), column(3, binary)};
-  check_splice(generator, {.columns = columns, .first_hidden = 2, .sorted_by = 3}, 14'000);
+  check_splice(generator, {.columns = columns, .first_hidden = 2, .sorted_by = {.bytes = 3}}, 14'000);
 }
 
 TEST(PlainFile, FewDistinctStringsMaySpanBatches) {
@@ -267,25 +267,47 @@ TEST(PlainFile, ASpliceEncodesOnlyTheGroupsThatItTouches) {
   EXPECT_EQ(groups, (decltype(groups){{10, false}, {9, true}, {10, false}, {10, false}}));
 }
 
-TEST(PlainFile, FindsValuesInTheSortedColumn) {
+TEST(PlainFile, FindsKeysOfBothKindsFromAnyGroupOn) {
   constexpr std::uint64_t kRows = 10'000;
-  const auto text_of = [](std::uint64_t number) { return fmt::format("{:05}", number); };
-  std::vector<std::string> odd;
-  odd.reserve(kRows);
-  for (std::uint64_t row = 0; row < kRows; ++row) odd.push_back(text_of(2 * row + 1));
-  const Bytes file = file_of_strings(
-      {.columns = {column(1, binary)}, .first_hidden = 0, .sorted_by = 1, .group_rows = 4'500}, odd);
+  constexpr KeyColumns kKeys{.bytes = 1, .integer = 2};
+  // Every seventh key goes on after its integer, like one with two parts.
+  const auto key_of = [](std::uint64_t number) {
+    return Bytes(BytesView(key_of_integer(static_cast<std::int64_t>(number) - 99))) +
+           (number % 7 == 0 ? "x" : "");
+  };
+  std::deque<Bytes> odd;
+  std::vector<Row> rows(kRows, {{.leaf = 0, .value = {}}, {.leaf = 1, .value = {}}});
+  for (Row& row : rows) {
+    const BytesView key = odd.emplace_back(key_of(2 * odd.size() + 1));
+    const auto integer = integer_of_key(key);
+    row[integer ? 1 : 0].definition = 1;
+    row[integer ? 1 : 0].value = integer ? Cell(*integer) : Cell(key);
+  }
+  const Bytes file = written({.columns = {column(1, binary), column(2, int64)},
+                              .first_hidden = 0,
+                              .sorted_by = kKeys,
+                              .group_rows = 1'500},
+                             rows);
 
   Generator generator(4);
-  for (const std::uint64_t gap_max : {3U, 100U, 15'000U}) {
-    const auto sorted = SortedColumn::open(file, 1).value();
-    for (std::uint64_t number = 0; number < 3 * kRows; number += generator.below(gap_max)) {
-      const SortedColumn::Place place = sorted->find(text_of(number)).value();
-      ASSERT_EQ(place.row, std::min(number / 2, kRows));
-      ASSERT_EQ(place.is_equal, number % 2 == 1 && number < 2 * kRows);
+  for (const std::uint64_t first : {0U, 3'000U, 3'001U, 6'001U, 19'000U, 20'001U})
+    for (const std::uint64_t gap_max : {3U, 100U, 15'000U}) {
+      const auto keys = SortedKeys::open(file, kKeys).value();
+      for (std::uint64_t number = first; number < 3 * kRows; number += generator.below(gap_max)) {
+        const SortedKeys::Place place = keys->find(key_of(number)).value();
+        ASSERT_EQ(place.row, std::min(number / 2, kRows));
+        ASSERT_EQ(place.is_equal, number % 2 == 1 && number < 2 * kRows);
+      }
     }
-  }
-  EXPECT_EQ(SortedColumn::open(file, 2).error().code, Errc::corrupt);
+  EXPECT_EQ(SortedKeys::open(file, {.bytes = 2, .integer = 1}).error().code, Errc::corrupt);
+}
+
+TEST(PlainFile, ASpliceTellsAnEmptyListFromNull) {
+  const PlainSchema schema{.columns = {column(1, list, {column(2, string)}), column(3, string)}};
+  std::vector<Row> rows(3, {{.leaf = 0, .value = {}}, {.leaf = 1, .value = {}}});
+  rows[1][0].definition = 1;
+  EXPECT_TRUE(has_rows(spliced(schema, written(schema, rows), {{.first = 1, .rows = 2}}), schema,
+                       {rows[1], rows[2]}));
 }
 
 TEST(PlainFile, ReadsColumnsByIdAndThoseThatItLacksAsNull) {

@@ -422,6 +422,7 @@ Baseline PartitionTable::baseline(std::int64_t created_before, const WindowBuffe
 void PartitionTable::prune(std::int64_t t_end) {
   const bool large = rows_.size() > rows_max_;
   std::vector<Partition> kept;
+  std::vector<std::pair<Uuid, std::uint64_t>> idle;
   for (Partition& partition : rows_) {
     const bool all_committed = !partition.has_unread() && partition.last_write_at < t_end;
     if (!all_committed || !(large || partition.deleted)) {
@@ -429,9 +430,12 @@ void PartitionTable::prune(std::int64_t t_end) {
     } else if (partition.deleted) {
       log_.erase(position_key(partition.name, partition.id));
     } else {
-      log_.put(position_key(partition.name, partition.id), partition.position, Use::idle);
+      idle.emplace_back(position_key(partition.name, partition.id), partition.position);
     }
   }
+
+  // In a loop of their own, the cache misses of these overlap.
+  for (const auto& [key, position] : idle) log_.put(key, position, Use::idle);
 
   rows_ = std::move(kept);
   row_of_ = ByPid<std::uint32_t>(rows_.size());

@@ -73,7 +73,7 @@ struct Bounds {
   Bound<std::size_t> deletes_in_flight{8, AtLeast{1}};
 
   // The rows of a new file of a latest table. One with half as many again is split.
-  Bound<std::uint64_t> latest_file_rows{262'144, AtLeast{1}};
+  Bound<std::uint64_t> latest_file_rows{524'288, AtLeast{1}};
   // The memory for the changes that a refresh sorts at a time, if the memory budget allows that much. Another
   // run has the next ones.
   Bound<std::uint64_t> latest_run_bytes{256 << 20, AtLeast{1}};
