@@ -337,6 +337,7 @@ void Engine::State::append(Queue& queue, Ring& ring, detail::Payload payload, st
   const auto bytes = static_cast<std::int64_t>(payload->size());
   if (ring.empty()) {
     queue.heads.emplace(now_us, order, &ring);
+    queue.filled_rings.emplace(ring.name(), &ring);
     queue.unmark_empty(ring);
   }
   account(queue, cost_of(payload->size()));
@@ -358,6 +359,7 @@ void Engine::State::drop(Queue& queue, Ring& ring, bool skip) {
     queue.heads.emplace(ring.front().at_us, ring.front().order, &ring);
     return;
   }
+  queue.filled_rings.erase(ring.name());
   queue.mark_empty(ring, now());
 }
 

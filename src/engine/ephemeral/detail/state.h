@@ -150,6 +150,7 @@ struct Queue {
   std::map<std::string, std::unique_ptr<Ring>, std::less<>> rings;
   // Non-empty rings, by the push time and order of their oldest message.
   std::set<std::tuple<std::int64_t, std::uint64_t, Ring*>> heads;
+  std::map<std::string_view, Ring*> filled_rings;        // the same rings, by name
   std::set<std::pair<std::int64_t, Ring*>> empty_rings;  // empty rings, by the time they became empty
   std::map<Ring*, std::int64_t> empty_since;
   // Further empty rings, which stay for their cursors; see drop_idle_rings().

@@ -14,7 +14,8 @@ namespace {
 
 constexpr std::int64_t kReservationWaitUs = 100'000;
 
-// Visits the partitions that match the request in name order, until `visit` returns false.
+// Visits the partitions that match the request in name order, until `visit` returns false. A request for any
+// partition leaves out the empty ones.
 template <class Visit>
 void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* only, const Visit& visit) {
   if (only != nullptr) {
@@ -26,8 +27,10 @@ void each_ring(detail::Queue& queue, const PopRequest& request, detail::Ring* on
     if (at != queue.rings.end()) visit(*at->second);
     return;
   }
-  for (auto& [name, ring] : queue.rings)
-    if (!visit(*ring)) return;
+
+  // A visit may empty its ring.
+  for (auto at = queue.filled_rings.begin(); at != queue.filled_rings.end();)
+    if (!visit(*(at++)->second)) return;
 }
 
 using LineName = std::tuple<std::optional<std::string_view>, std::string_view>;  // finds a detail::LineKey
