@@ -10,7 +10,8 @@
 namespace queen::lake_tools {
 namespace {
 
-constexpr std::uint64_t kLoadBytes = 1ULL << 20;
+constexpr std::uint64_t kLoadBytes = 1ULL << 20, kLoadBytesMin = 4 << 10;
+constexpr std::uint64_t kBatchesBytesMax = 128ULL << 20;
 constexpr std::uint64_t kOneRecord = 1;  // a byte limit; a fetch always returns at least one record
 constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
@@ -33,16 +34,28 @@ const char* content_difference(const MessageContent& mirrored, BytesView payload
   return mirrored.headers != logged.headers ? "list of headers" : nullptr;
 }
 
+const LogRecord* record_at(const LogBatch& batch, std::uint64_t offset) {
+  const auto found = std::ranges::lower_bound(batch.records, offset, {}, &LogRecord::offset);
+  return found != batch.records.end() && found->offset == offset ? &*found : nullptr;
+}
+
+std::uint64_t memory_bytes_of(const LogBatch& batch) {
+  std::uint64_t bytes = 0;
+  for (const LogRecord& record : batch.records)
+    bytes += sizeof record + record.transaction_id.size() + record.payload.size();
+  return bytes;
+}
+
 }  // namespace
 
 Status LakeComparator::add_record(std::uint64_t k, const lake::ReadRecord& record) {
   const auto bounds = bounds_.find(record.partition);
   if (bounds == bounds_.end() || record.offset < bounds->second.log_start) return {};
   if (sink::is_abandoned(abandoned_, record.ts)) return {};
-  if (loaded_ != record.partition || at(record.offset) == nullptr)
-    if (auto loaded = load(record.partition, record.offset); !loaded) return loaded;
-  const LogRecord* stored = at(record.offset);
-  if (stored == nullptr && record.offset < batch_.log_start) return {};
+  const auto batch = batch_with(record.partition, record.offset);
+  if (!batch) return batch.error();
+  const LogRecord* stored = record_at(**batch, record.offset);
+  if (stored == nullptr && record.offset < (*batch)->log_start) return {};
   if (stored != nullptr && record.ts >= stored->ts) {
     compare(k, record, *stored);
     return add_mirrored(record);
@@ -107,18 +120,24 @@ Status LakeComparator::add_mirrored(const lake::ReadRecord& record) {
   return missing(record.partition, before.end, record.offset, record.ts + 1);
 }
 
-const LogRecord* LakeComparator::at(std::uint64_t offset) const {
-  const auto found = std::ranges::lower_bound(batch_.records, offset, {}, &LogRecord::offset);
-  return found != batch_.records.end() && found->offset == offset ? &*found : nullptr;
-}
+// The batch lacks the offset only if the log does. Each partition gets a share of the memory, so that a
+// record is fetched about once however many windows there are.
+Result<const LogBatch*> LakeComparator::batch_with(const std::string& partition, std::uint64_t offset) {
+  if (const auto kept = batches_.find(partition); kept != batches_.end()) {
+    if (record_at(kept->second, offset) != nullptr) return &kept->second;
+    batch_bytes_ -= memory_bytes_of(batches_.extract(kept).mapped());
+  }
+  if (batch_bytes_ > kBatchesBytesMax) {
+    batches_.clear();
+    batch_bytes_ = 0;
+  }
 
-Status LakeComparator::load(const std::string& partition, std::uint64_t offset) {
-  auto batch = log_.fetch(partition, offset, kLoadBytes);
+  const std::uint64_t share = std::clamp(kBatchesBytesMax / 4 / bounds_.size(), kLoadBytesMin, kLoadBytes);
+  auto batch = log_.fetch(partition, offset, share);
   if (!batch) return std::move(batch).error();
-  loaded_ = partition;
-  batch_ = *std::move(batch);
-  bounds_[partition].log_start = batch_.log_start;
-  return {};
+  bounds_[partition].log_start = batch->log_start;
+  batch_bytes_ += memory_bytes_of(*batch);
+  return &(batches_[partition] = *std::move(batch));
 }
 
 void LakeComparator::compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored) {

@@ -55,8 +55,7 @@ class LakeComparator {
   };
 
   Status add_mirrored(const lake::ReadRecord& record);
-  const LogRecord* at(std::uint64_t offset) const;
-  Status load(const std::string& partition, std::uint64_t offset);
+  Result<const LogBatch*> batch_with(const std::string& partition, std::uint64_t offset);
   void compare(std::uint64_t k, const lake::ReadRecord& record, const LogRecord& stored);
   Status finish_partition(const std::string& partition, LogBounds bounds, std::int64_t begin,
                           std::int64_t end);
@@ -70,8 +69,9 @@ class LakeComparator {
   LakeFindings& findings_;
   std::map<std::string, Mirrored> mirrored_;
   std::map<std::string, Unmatched> unmatched_;
-  std::string loaded_;  // partition of the cached fetch result
-  LogBatch batch_;
+  // The last fetch of each partition. Its records in the next windows are mostly there too.
+  std::map<std::string, LogBatch> batches_;
+  std::uint64_t batch_bytes_ = 0;
   std::uint64_t compared_ = 0, older_ = 0;
 };
 

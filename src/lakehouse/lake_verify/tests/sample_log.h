@@ -41,6 +41,7 @@ class SampleLog final : public BrokerLog {
     return out;
   }
   Result<LogBatch> fetch(const std::string& partition, std::uint64_t offset, std::uint64_t) override {
+    ++fetches;
     LogBatch batch;
     batch.log_start = log_start[partition];
     for (const LogRecord& record : records[partition]) {
@@ -56,6 +57,7 @@ class SampleLog final : public BrokerLog {
   std::map<sink::Loss, std::uint64_t> counts;
   std::optional<latest::Pointer> latest_row;
   LakeErasures erased;
+  std::size_t fetches = 0;
 };
 
 }  // namespace queen::lake_tools

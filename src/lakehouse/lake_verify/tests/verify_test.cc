@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "lake_verify/log_comparison.h"
 #include "lake_verify/tests/sample_log.h"
 
 namespace queen::lake_tools::verify_test {
@@ -55,6 +56,20 @@ TEST(LakeVerify, ComparesEveryRecordThatTheLogStillHas) {
   EXPECT_EQ(reasons_of(report), Reasons());
   EXPECT_EQ(report->compared, 4U);
   EXPECT_EQ(report->windows_committed, 3U);
+}
+
+TEST(LakeVerify, FetchesARecordOnceAlthoughOtherPartitionsComeBetween) {
+  SampleLog log(std::vector<SampleWindow>{});
+  for (const char* partition : {"a", "b"}) log.records[partition] = {{0, "t", 1, "{}"}, {1, "t", 2, "{}"}};
+  LakeFindings findings;
+  LakeComparator comparator(log, log.partitions().value(), {}, findings);
+
+  for (const std::uint64_t offset : {0U, 1U})
+    for (const char* partition : {"a", "b"})
+      ASSERT_TRUE(comparator.add_record(offset + 1, {partition, offset, "t", offset == 0 ? 1 : 2, "{}"}));
+  EXPECT_EQ(comparator.compared(), 4U);
+  EXPECT_FALSE(findings.any());
+  EXPECT_EQ(log.fetches, 2U);
 }
 
 TEST(LakeVerify, AcceptsValidParquetLake) {
