@@ -1,7 +1,8 @@
 // Decides which rows form each row group of the output, and joins those groups into a file.
 //
-// A group of the output ends where one of an input does, unless it would be small. So an input's groups keep
-// their bounds, and one that no change touches is a single run, whose bytes are copied.
+// A group of the output ends where one of the first input that has runs left does, unless it would be small.
+// So that input's groups keep their bounds, and one that no change touches is a single run, whose bytes are
+// copied.
 #include <parquet/metadata.h>
 #include <parquet/statistics.h>
 
@@ -82,6 +83,7 @@ class GroupwiseSplice final : public Splice {
   GroupwiseSplice(const PlainSchema& schema, std::span<const BytesView> inputs, std::span<const RowRun> runs)
       : format_(schema), group_rows_(schema.group_rows) {
     for (const BytesView input : inputs) open_input(input);
+    for (const RowRun& run : runs) ++inputs_[run.input].runs_left;
     for (const RowRun& run : runs) plan_run(run);
     end_planned_group();
   }
@@ -106,6 +108,7 @@ class GroupwiseSplice final : public Splice {
     std::unique_ptr<parquet::ParquetFileReader> file;
     std::uint32_t next_group = 0, end_group = 0;  // among `groups_`
     std::uint64_t first_row = 0, end_row = 0;     // of the group in which its last run ended
+    std::size_t runs_left = 0;
   };
 
   void open_input(BytesView file) {
@@ -122,8 +125,11 @@ class GroupwiseSplice final : public Splice {
   // The runs of the plan are those of `groups_`.
   void plan_run(RowRun rest) {
     Input& input = inputs_[rest.input];
+    const bool leads = std::ranges::none_of(std::span(inputs_).first(rest.input), &Input::runs_left);
+    --input.runs_left;
+
     while (rest.rows > 0) {
-      if (rest.first >= input.end_row && 2 * open_rows_ >= group_rows_) end_planned_group();
+      if (leads && rest.first >= input.end_row && 2 * open_rows_ >= group_rows_) end_planned_group();
       while (rest.first >= input.end_row) {
         if (input.next_group == input.end_group) throw parquet::ParquetException("it ends early");
         input.first_row = input.end_row;

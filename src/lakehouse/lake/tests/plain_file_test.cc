@@ -256,8 +256,12 @@ TEST(PlainFile, ASpliceEncodesOnlyTheGroupsThatItTouches) {
   // The input hides its column, so the groups that are copied show by their lack of bounds.
   PlainSchema hidden = schema;
   hidden.first_hidden = 0;
-  const Bytes file =
-      spliced(schema, file_of_strings(hidden, strings), {{.rows = 14}, {.first = 15, .rows = 25}});
+  const Bytes old = file_of_strings(hidden, strings), delta = file_of_strings(hidden, {"17"});
+  const std::vector<BytesView> inputs{old, delta};
+  const std::vector<RowRun> runs{{.rows = 17}, {.input = 1, .rows = 1}, {.first = 19, .rows = 21}};
+  const auto splice = Splice::open(schema, inputs, runs).value();
+  ASSERT_TRUE(splice->step(UINT64_MAX).value());
+  const Bytes file = splice->finish().value();
 
   std::vector<std::pair<std::int64_t, bool>> groups;
   const auto footer = open_plain_file(file)->metadata();
