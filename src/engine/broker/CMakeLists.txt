@@ -1,4 +1,5 @@
 queen_add_module(broker
+  change_feed.cc
   directory_lock.cc
   metrics.cc
   settings.cc

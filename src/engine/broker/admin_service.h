@@ -21,6 +21,7 @@ struct ReadFailure;
 
 namespace queen::broker {
 
+class ChangeFeeds;
 class Consumers;
 class HeldMemory;
 class SnapshotSource;
@@ -62,6 +63,8 @@ class AdminService {
   virtual SnapshotSource* snapshots() { return nullptr; }
   // Adds a watch, which lasts as long as the broker. It is not told of rows that go with their tenant.
   virtual void watch_kv(KvWatch) {}  // NOLINT(performance-unnecessary-value-param): an override keeps it
+  // Null if the broker applies no log.
+  virtual ChangeFeeds* change_feeds() { return nullptr; }
 
   // Runs `work` on the admin reader threads, so that a long scan does not delay pops or the sink.
   virtual void post(UniqueFunction<void()> work) = 0;

@@ -7,6 +7,7 @@
 #include "broker/backup/snapshot_source.h"
 #include "broker/boot/boot.h"
 #include "broker/broker.h"
+#include "broker/change_feed.h"
 #include "broker/cold/cold_lake.h"
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/consumers.h"
@@ -157,6 +158,7 @@ class Replica final : public Broker, WriteService, AdminService {
     const MutexLock lock(kv_watches_mutex_);
     kv_watches_.push_back(std::move(watch));
   }
+  ChangeFeeds* change_feeds() override { return &change_feeds_; }
   void post(UniqueFunction<void()> work) override { context_.threads.admin_readers->post(std::move(work)); }
 
  private:
@@ -243,6 +245,7 @@ class Replica final : public Broker, WriteService, AdminService {
 
   void on_applied(const machine::Entry& entry, const machine::Applied& applied) {
     jobs_.after_apply(applied);
+    change_feeds_.add(entry, applied);
     for (const machine::Effect& effect : entry.effects) {
       tell_kv_watches(std::get_if<machine::KvPut>(&effect));
       tell_kv_watches(std::get_if<machine::KvDelete>(&effect));
@@ -265,6 +268,7 @@ class Replica final : public Broker, WriteService, AdminService {
   ColdLake lake_{context_, history_};
   Mutex kv_watches_mutex_;
   std::vector<KvWatch> kv_watches_ GUARDED_BY(kv_watches_mutex_);
+  ChangeFeeds change_feeds_;
   Pipeline pipeline_;
   Consumers consumers_{context_.store, pipeline_.held_memory(), context_.clock};
   ReplicaMetrics metrics_;
