@@ -5,6 +5,7 @@
 #include <map>
 #include <utility>
 
+#include "base/backoff.h"
 #include "lake/inference.h"
 #include "maintenance/erase_job.h"
 #include "maintenance/indexer.h"
@@ -19,7 +20,10 @@ namespace {
 
 // How often the KV row with an operator's requests for a table is read.
 constexpr std::int64_t kPolicyPollUs = 10 * kSecondUs;
-constexpr std::int64_t kTurnPollUs = 100'000;
+constexpr std::int64_t kTurnPollUs = 100'000, kTurnPollUsMax = 10 * kSecondUs;
+
+// With more queues than this, the periodic passes of idle ones are spread over several intervals.
+constexpr std::size_t kQueuesMaintainedOnTime = 300;
 
 // The longest that the table of a deleted queue goes without maintenance, so that changed settings take
 // effect.
@@ -95,9 +99,10 @@ class Maintainer::Pass {
 
     // Only one queue of a sink is maintained at a time. A deleted queue does not wait for its turn, because
     // its task is blocked until this maintenance ends, and must notice if the queue is created again.
-    while (!job_.sink.maintenance.available()) {
+    for (Backoff backoff(kTurnPollUs, kTurnPollUsMax); !job_.sink.maintenance.available();) {
       if (job_.interrupt.any() || owner_.context_.absent) co_return;
-      co_await job_.interrupt.pause(kTurnPollUs);
+      co_await job_.interrupt.pause(job_.sink.queues < kQueuesMaintainedOnTime ? kTurnPollUs
+                                                                               : backoff.next());
     }
     const AsyncSemaphore::Permit permit = co_await job_.sink.maintenance.acquire();
 
@@ -137,8 +142,13 @@ class Maintainer::Pass {
   Task<bool> load_documents() {
     std::vector<machine::KvOp> ops{kv_get(table_policy_key(job_.queue)), kv_get(state_key()),
                                    kv_get(columns_key(job_.queue))};
+    schedule_.knows_requests = true;
     const auto read = co_await job_.sink.calls.kv(std::move(ops));
-    if (!read || read->ops.size() != 3) co_return false;
+    if (!read || read->ops.size() != 3) {
+      schedule_.knows_requests = false;
+      co_return false;
+    }
+    if (!read->ops[0].row) schedule_.policy = {};
 
     if (const auto& row = read->ops[2].row) {
       columns_row_ = row->value;
@@ -154,6 +164,7 @@ class Maintainer::Pass {
       const bool reached = row->updated_at <= from_.complete_through;
       if (std::exchange(schedule_.policy, {row->version, reached}) != std::pair(row->version, reached))
         owner_.context_.maintenance_wanted = true;
+      if (!reached) schedule_.poll_at_us = std::min(schedule_.poll_at_us, job_.now_us() + kSecondUs);
     }
 
     if (const auto& row = read->ops[1].row) {
@@ -664,6 +675,22 @@ bool Maintainer::due(const Committed& pointer) {
          (status && (context_.maintenance_wanted || context_.now_us() >= schedule.poll_at_us));
 }
 
+std::int64_t Maintainer::next_duty_us(const Committed& pointer) const {
+  const SinkContext& sink = context_.sink;
+  if (sink.unit.table != TableFormat::iceberg || pointer.k == 0) return INT64_MAX;
+  if (prepared_ || !table_current(pointer)) return 0;
+  if (is_running()) return INT64_MAX;
+
+  const MaintenanceSchedule& schedule = context_.schedule;
+  const auto& [policy_version, is_policy_reached] = schedule.policy;
+  const bool has_request = !schedule.knows_requests || (policy_version != 0 && !is_policy_reached);
+  if (context_.row.maintenance && (context_.maintenance_wanted || has_request)) return 0;
+
+  const auto intervals = static_cast<std::int64_t>(2 * (sink.queues / kQueuesMaintainedOnTime));
+  if (intervals == 0) return schedule.pass_at_us;
+  return schedule.pass_at_us + random_delay_us(sink.random, intervals * sink.node.maintenance_interval_us);
+}
+
 void Maintainer::start(MaintenanceStart from) {
   context_.schedule.poll_at_us = context_.now_us() + kPolicyPollUs;
   context_.fields_with_values.reset();
@@ -681,6 +708,7 @@ Task<void> Maintainer::run_pass(MaintenanceStart from) {
   if (!prepared_ || prepared_->emptied_leaves.empty()) context_.fields_with_values.reset();
   if (context_.row.maintenance) context_.row.maintenance->running = prepared_.has_value();
   context_.publish();
+  context_.wake();
 }
 
 MaintenanceIntent Maintainer::window(const Committed& pointer, std::int64_t complete_through) const {

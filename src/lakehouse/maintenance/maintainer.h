@@ -56,6 +56,9 @@ class Maintainer {
   // For a queue that no longer exists, returns whether its Iceberg table needs no more maintenance for now.
   // The caller may then ignore the queue until maintained_queues() lists it again.
   bool idle(const Committed& pointer) const;
+  // Returns the monotonic time until which due() need not be asked, unless the queue gets news. The end of a
+  // pass is news.
+  std::int64_t next_duty_us(const Committed& pointer) const;
   void start(MaintenanceStart from);
   bool is_running() const { return passes_.running() > 0; }
   bool has_window() const { return prepared_.has_value(); }

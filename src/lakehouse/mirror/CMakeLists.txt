@@ -19,6 +19,7 @@ queen_add_module(mirror
   run/drain.cc
   run/engine_lifetime.cc
   run/erasure_waits.cc
+  run/idle_wait.cc
   run/log_reader.cc
   run/loss_accounting.cc
   run/pending_tombstones.cc

@@ -10,6 +10,7 @@
 #include "mirror/run/drain.h"
 #include "mirror/run/engine_lifetime.h"
 #include "mirror/run/erasure_waits.h"
+#include "mirror/run/idle_wait.h"
 #include "sink_runtime/bucket/bucket_calls.h"
 #include "sink_runtime/registry/schema_lookup.h"
 
@@ -21,7 +22,9 @@ constexpr std::int64_t kWatchIntervalUs = kSecondUs;
 }  // namespace
 
 QueueRun::QueueRun(QueueContext& context, Lease& lease, GluePublisher& glue)
-    : context_(context), lease_(lease), table_(context, lease, sequence_, checkpoints_, glue) {}
+    : context_(context), lease_(lease), table_(context, lease, sequence_, checkpoints_, glue) {
+  at_work_.set();
+}
 
 Task<RunStop> QueueRun::run() {
   JobResult<void> running = co_await start();
@@ -79,6 +82,11 @@ Task<JobResult<void>> QueueRun::turn() {
   if (engine.deleted()) context_.columns_deadline_us = 0;
 
   std::optional<Action> action = co_await next_action();
+  if (action && std::holds_alternative<IdleAction>(*action)) {
+    co_await idle();
+    co_return {};
+  }
+
   const bool acts = action.has_value();
   JobResult<void> done;
   if (acts) done = co_await perform(*std::move(action));
@@ -117,11 +125,24 @@ Task<JobResult<void>> QueueRun::perform(Action action) {
   if (auto* due = std::get_if<IntentAction>(&action)) return committer_.write_intent(engine, std::move(*due));
   if (auto* due = std::get_if<UploadAction>(&action)) return committer_.upload(engine, std::move(*due));
   if (auto* due = std::get_if<CommitAction>(&action)) return committer_.commit(engine, *due);
-  if (auto* due = std::get_if<CheckpointAction>(&action))
-    return committer_.checkpoint(engine, std::move(*due));
-  INVARIANT(std::holds_alternative<IdleAction>(action), "action {} has no part to perform it",
+  INVARIANT(std::holds_alternative<CheckpointAction>(action), "action {} has no part to perform it",
             action.index());
-  return reader_.idle(engine);
+  return committer_.checkpoint(engine, std::get<CheckpointAction>(std::move(action)));
+}
+
+Task<void> QueueRun::idle() {
+  at_work_.clear();
+  const auto next_duty = [this] { return next_duty_us(); };
+  const bool has_slept = co_await wait_while_idle(context_, next_duty);
+  if (has_slept) status_.keep_times_of_sleep();
+
+  at_work_.set();
+  engine_->on_idle_done();
+}
+
+std::int64_t QueueRun::next_duty_us() const {
+  const bool is_done = engine_->is_caught_up() && tombstones_.empty() && start_.is_stored();
+  return is_done && !lease_.lost() ? table_.next_duty_us() : 0;
 }
 
 JobResult<void> QueueRun::check_reads_agree() {
@@ -181,11 +202,19 @@ RunStop QueueRun::end_for_missing_queue() {
           .idle = !has_tombstones && table_.idle()};
 }
 
-Task<void> QueueRun::watch(Signal& end) {
+void QueueRun::end_watch() {
+  ended_.set();
+  at_work_.set();
+}
+
+Task<void> QueueRun::watch() {
+  constexpr std::int64_t kIdleUsMax = 600 * kSecondUs;
   const NodeSettings& node = context_.sink.node;
   std::optional<std::int64_t> give_up_at_us;
   while (true) {
-    const bool over = co_await end.wait_for(kWatchIntervalUs);
+    // The wait for work leaves a timer behind, so it is only for a queue that is asleep.
+    if (context_.row.is_asleep) co_await at_work_.wait_for(kIdleUsMax);
+    const bool over = co_await ended_.wait_for(kWatchIntervalUs);
     if (over) co_return;
 
     const std::int64_t now = context_.now_us();
@@ -196,7 +225,7 @@ Task<void> QueueRun::watch(Signal& end) {
     // settings.
     if (give_up_at_us && now > *give_up_at_us) lease_.mark_lost();
 
-    if (engine_ || awaits_successors_)
+    if (at_work_.is_set() && (engine_ || awaits_successors_))
       co_await status_.refresh_lag(node.discovery_interval_us + kWatchIntervalUs);
   }
 }

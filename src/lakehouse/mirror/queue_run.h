@@ -4,7 +4,7 @@
 // In a turn, the WindowEngine, a state machine without I/O, names one action, and the parts in run/ do the
 // rest:
 //
-//   1. perform the action                   LogReader or WindowCommitter
+//   1. perform the action                   LogReader or WindowCommitter; after an idle wait, the turn ends
 //   2. store where the copy begins          StartingPoint
 //   3. count the records that left the log  LossAccounting, and PendingTombstones deletes the evidence
 //   4. update and maintain the table        TableUpkeep
@@ -40,9 +40,10 @@ class QueueRun {
   // Copies the queue to the bucket until its lease is lost, the queue does not exist, the task is asked to
   // stop or hand it off, or a step fails permanently.
   Task<RunStop> run();
-  // Runs concurrently with run() until `end` is set. Keeps the queue's reported lag current during long
+  // Runs concurrently with run() until end_watch(). Keeps the queue's reported lag current during long
   // uploads, and aborts run() when the shutdown grace period expires.
-  Task<void> watch(Signal& end);
+  Task<void> watch();
+  void end_watch();
   // Ends the table maintenance that run() has started in the background. Await it after run(), however that
   // has ended.
   Task<void> finish() { return table_.stop(); }
@@ -52,6 +53,8 @@ class QueueRun {
   Task<JobResult<void>> turn();
   Task<std::optional<Action>> next_action();
   Task<JobResult<void>> perform(Action action);
+  Task<void> idle();
+  std::int64_t next_duty_us() const;
   JobResult<void> check_reads_agree();
   Task<JobResult<void>> account_for_removed_records();
   Task<RunStop> wait_for_registry(RunStop stop);
@@ -62,6 +65,8 @@ class QueueRun {
   Lease& lease_;
   std::unique_ptr<WindowEngine> engine_;  // null until start() has restored the state
   bool awaits_successors_ = false;
+  Signal at_work_{context_.sink.executor};  // clear during an idle wait
+  Signal ended_{context_.sink.executor};
 
   CommitSequence sequence_{context_, lease_};
   CheckpointWriter checkpoints_{context_, lease_, sequence_.pointer()};

@@ -19,30 +19,6 @@ RunStop stop_from_exception(const std::exception& thrown) {
   return {QueueState::failed, std::string("the queue task threw an exception: ") + thrown.what()};
 }
 
-// Refreshes the queue's lease periodically until `end` is set. Aborts work on the queue if this node must
-// give up its queues because it cannot reach the bucket.
-Task<void> refresh_lease_loop(QueueContext& context, Lease& lease, Signal& end) {
-  while (!end.is_set() && !lease.lost()) {
-    const bool over = co_await end.wait_for(lease.refresh_every_us());
-    if (over || lease.lost()) co_return;
-    if (context.sink.yielding) {
-      lease.mark_lost();
-      context.interrupt.hand_off();  // wakes the queue's task if it is sleeping before a retry
-      co_return;
-    }
-
-    auto refreshed = co_await lease.refresh();
-    if (refreshed) continue;
-    const std::string message = format_error("lease refresh", refreshed.error());
-    if (lease.lost()) {
-      context.log.error("lease_lost", {{"error", message}});
-      co_return;
-    }
-    if (const auto suppressed = context.sink.limit.allow("refresh", context.now_us(), kLogIntervalUs))
-      context.log.warn("lease_refresh_failed", {{"error", message}, {"suppressed", *suppressed}});
-  }
-}
-
 }  // namespace
 
 Task<void> QueueTask::run() {
@@ -59,6 +35,12 @@ Task<void> QueueTask::run() {
     if (next == Next::end) break;
   }
   co_await glue_.stop();
+}
+
+void QueueTask::note_request() {
+  context_.schedule.knows_requests = false;
+  context_.schedule.poll_at_us = 0;
+  context_.wake();
 }
 
 Task<void> QueueTask::ownership_loop() {
@@ -250,13 +232,19 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
     store.cancel_keys(queue_prefixes(context_.path));
     if (context_.redo_path.prefix != context_.path.prefix)
       store.cancel_keys(queue_prefixes(context_.redo_path));
+    context_.wake();
   });
 
-  Signal end(sink.executor);
   TaskGroup background(sink.executor);
-  background.start(refresh_lease_loop(context_, lease, end));
   QueueRun run(context_, lease, glue_);
-  background.start(run.watch(end));
+  background.start(run.watch());
+
+  // A node that cannot reach the bucket gives up its queues.
+  sink.renewer.add(lease, [this, &lease] {
+    if (!context_.sink.yielding || lease.lost()) return;
+    lease.mark_lost();
+    context_.interrupt.hand_off();  // wakes the queue's task if it is sleeping before a retry
+  });
 
   // An exception fails only this queue, which is tried again after a minute.
   RunStop stop;
@@ -267,7 +255,8 @@ Task<RunStop> QueueTask::run_held(Lease& lease) {
   }
 
   co_await run.finish();
-  end.set();
+  run.end_watch();
+  co_await sink.renewer.remove(lease);
   try {
     co_await background.join();
   } catch (const std::exception& thrown) {

@@ -25,6 +25,9 @@ class QueueTask {
   // Gives the queue to another node: finishes or abandons its current upload, releases the lease and resumes
   // polling it.
   void hand_off() { context_.interrupt.hand_off(); }
+  // Tell the task of a change of its queue, and of one of a KV row that others write for it.
+  void wake() { context_.wake(); }
+  void note_request();
 
   // After the monotonic time `us`, run() also returns if the queue does not exist and its files in the bucket
   // need no work.

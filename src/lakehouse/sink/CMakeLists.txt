@@ -22,6 +22,7 @@ if(BUILD_TESTING)
     tests/task_continuation_test.cc
     tests/task_crash_test.cc
     tests/task_decoding_test.cc
+    tests/task_idle_test.cc
     tests/task_lake_checker_test.cc
     tests/task_large_queue_test.cc
     tests/task_latest_pacing_test.cc

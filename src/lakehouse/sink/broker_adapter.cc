@@ -7,6 +7,7 @@
 #include "base/async/give_way.h"
 #include "base/invariant.h"
 #include "base/strings.h"
+#include "broker/change_feed.h"
 #include "broker/cluster_service.h"
 #include "broker/pipeline/submit.h"
 #include "machine/model/announced_types.h"
@@ -314,6 +315,15 @@ class BrokerAdapter final : public BrokerPort, ErasurePort {
                       });
       done(std::move(names));
     });
+  }
+
+  TakeChanges follow_changes(const std::function<void()>& on_change) override {
+    broker::ChangeFeeds* feeds = broker_.admin().change_feeds();
+    if (feeds == nullptr) return nullptr;
+    return [feed = feeds->open(tenant_, on_change)] {
+      auto [queues, keys, through_us] = feed->take();
+      return BrokerChanges{.queues = std::move(queues), .keys = std::move(keys), .through_us = through_us};
+    };
   }
 
   ErasurePort* erasures() override { return this; }

@@ -10,9 +10,11 @@ queen_add_module(sink_runtime
   io/backoff.cc
   io/broker_port.cc
   io/calls.cc
+  io/yielding_lane.cc
   monitoring/metrics.cc
   monitoring/status.cc
   ownership/lease.cc
+  ownership/lease_renewer.cc
   ownership/presence.cc
   ownership/queue_assignment.cc
   registry/registry_call.cc

@@ -34,6 +34,7 @@ class GluePublisher::Entry {
   const GlueTable& table() const { return table_; }
   const std::string& error() const { return error_; }  // of the last attempt
   bool busy() const;
+  std::int64_t next_duty_us() const { return !is_followed_ ? INT64_MAX : busy() || changed_ ? 0 : due_us_; }
   Task<void> stop();
 
  protected:
@@ -59,6 +60,7 @@ class GluePublisher::Entry {
   QueueContext& context_;
   const GlueTable table_;
   bool changed_ = false;  // there has been a new commit since the last update of Glue began
+  bool is_followed_ = false;
   Backoff backoff_;
   // Monotonic times: when the table's entry in Glue is next checked, and until when a request that was
   // delayed in the network may still overwrite that entry.
@@ -76,6 +78,7 @@ void GluePublisher::Entry::note_change() {
 }
 
 void GluePublisher::Entry::start_if_due() {
+  is_followed_ = true;
   const bool due = context_.now_us() >= due_us_ || (changed_ && !failing_since_us_);
   if (!due || attempts_.running() > 0) return;
   ended_.clear();
@@ -351,6 +354,10 @@ void GluePublisher::follow(const Committed& pointer) {
 
 bool GluePublisher::busy() const {
   return history_ && (history_->busy() || latest_->busy());
+}
+
+std::int64_t GluePublisher::next_duty_us() const {
+  return history_ ? std::min(history_->next_duty_us(), latest_->next_duty_us()) : INT64_MAX;
 }
 
 Task<void> GluePublisher::stop() {

@@ -28,6 +28,8 @@ class GluePublisher {
   // Returns whether an update of Glue is running, or updates have been failing for less than
   // GlueSettings::wait_us.
   bool busy() const;
+  // Returns the monotonic time until which follow() need not be called, unless there is a commit.
+  std::int64_t next_duty_us() const;
   // Gives each running update of Glue a second to end, and then cancels it.
   Task<void> stop();
 

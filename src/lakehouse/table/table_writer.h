@@ -20,6 +20,7 @@
 // See docs/formats/iceberg.md.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <optional>
 #include <string>
@@ -58,6 +59,8 @@ class TableWriter {
   // Updates the queue's status and the table's version-hint.text, if they do not show the committed Iceberg
   // snapshot yet.
   Task<void> publish();
+  // Returns the monotonic time at which publish() next writes that file.
+  std::int64_t hint_due_us() const { return std::max<std::int64_t>(hint_due_us_, 0); }
 
  private:
   Task<TableResult<void>> load(const Committed& pointer);

@@ -24,6 +24,7 @@
 #include "schema/registry.h"
 #include "sink/broker_adapter.h"
 #include "sink/directory_binding.h"
+#include "sink_runtime/io/yielding_lane.h"
 
 namespace queen::app {
 namespace {
@@ -215,8 +216,10 @@ void Node::start_sink() {
   if (!settings_.sink) return;
   const sink::NodeSettings& node = settings_.sink->node;
   Logger log(log_sink_, "queen-s3");
-  sink_executor_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
+  sink_thread_ = std::make_unique<ThreadExecutor>("queen-s3", clock_);
+  sink_executor_ = std::make_unique<sink::YieldingLane>(*sink_thread_);
   sink::SinkParts parts;
+  parts.urgent = sink_thread_.get();
   parts.pacer = &pacer_;
   parts.job = &brokers_.first().admin().jobs().list("lake-maintenance", *sink_executor_);
   for (int i = 0; i < node.threads; ++i) {

@@ -82,7 +82,8 @@ class Node {
   std::unique_ptr<sink::BrokerPort> sink_rows_port_;
   std::unique_ptr<sink::ControlPlanePort> sink_rows_;  // the sinks of the proxy's tenants
   std::unique_ptr<http::Server> proxy_server_;         // null unless the proxy has a port of its own
-  std::unique_ptr<ThreadExecutor> sink_executor_, lake_executor_, heap_executor_;
+  std::unique_ptr<Executor> sink_executor_;            // a lane of `sink_thread_`
+  std::unique_ptr<ThreadExecutor> sink_thread_, lake_executor_, heap_executor_;
   std::vector<std::unique_ptr<ThreadExecutor>> builders_;  // encode the sink's objects
   std::unique_ptr<broker::Backups> backups_;        // destroyed after the brokers, whose threads call it
   std::unique_ptr<query::LakeReader> lake_reader_;  // likewise

@@ -118,6 +118,9 @@ class FaultyBrokerPort final : public BrokerPort, sink::ErasurePort {
     send<std::vector<std::string>>(std::move(done),
                                    [port = port_](auto respond) { port->list_queues(std::move(respond)); });
   }
+  sink::TakeChanges follow_changes(const std::function<void()>& on_change) override {
+    return port_->follow_changes(on_change);
+  }
   sink::ErasurePort* erasures() override { return controls_.erasures ? this : nullptr; }
 
  private:

@@ -106,6 +106,7 @@ class CommitSequence {
   // LastStep::yes.
   enum class LastStep : bool { no, yes };
   Task<JobResult<void>> maintain_table(LastStep last);
+  std::int64_t hint_due_us() const { return table_.hint_due_us(); }
 
   // commit_maintenance() commits a merge, expiry or other change of the table's files, between two windows of
   // records. With Redo::yes it finishes a commit whose announcement, `intent`, is already in the KV store.

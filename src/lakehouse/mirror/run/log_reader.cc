@@ -116,10 +116,4 @@ Task<JobResult<void>> LogReader::after_failed_read(CallError error) {
   co_return {};
 }
 
-Task<JobResult<void>> LogReader::idle(WindowEngine& engine) {
-  co_await context_.interrupt.pause(context_.sink.node.discovery_interval_us);
-  engine.on_idle_done();
-  co_return {};
-}
-
 }  // namespace queen::sink

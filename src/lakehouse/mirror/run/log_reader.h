@@ -21,8 +21,6 @@ class LogReader {
   Task<JobResult<void>> discover(WindowEngine& engine, ChangedRequest request);
   Task<JobResult<void>> read(WindowEngine& engine, ReadRequest request);
   Task<JobResult<void>> fetch_gaps(WindowEngine& engine, std::vector<FetchRequest> requests);
-  // Waits until new records may have arrived.
-  Task<JobResult<void>> idle(WindowEngine& engine);
 
   // Returns the safe time of the last discovery, even if the queue did not exist; 0 before the first.
   std::int64_t last_safe_time() const { return last_safe_time_; }

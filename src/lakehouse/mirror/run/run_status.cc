@@ -17,7 +17,8 @@ void RunStatus::publish(WindowEngine& engine) {
   row.state = state_of(status.state);
   row.k = status.k;
   row.t_end = status.t_end;
-  row.complete_through = status.complete_through;
+  row.complete_through =
+      status.complete_through.transform([this](std::int64_t time) { return std::max(time, slept_through_); });
   row.redo = status.redo;
   if (!status.redo && status.safe_time) row.failing = false;
   row.buffered_bytes = status.buffered_weight;
@@ -49,6 +50,11 @@ void RunStatus::keep_within_budget(WindowEngine& engine, const EngineStatus& sta
 void RunStatus::update_safe_time(std::int64_t safe_time) {
   safe_time_ = std::max(safe_time_.value_or(safe_time), safe_time);
   safe_time_seen_us_ = context_.now_us();
+}
+
+void RunStatus::keep_times_of_sleep() {
+  update_safe_time(context_.row.safe_time.value());
+  slept_through_ = context_.row.complete_through.value();
 }
 
 Task<void> RunStatus::refresh_lag(std::int64_t max_age_us) {

@@ -20,6 +20,8 @@ class RunStatus {
   void publish(WindowEngine& engine);
   // Notes a safe time that the broker has just reported.
   void update_safe_time(std::int64_t safe_time);
+  // Takes over the times that the queue's row has reached in its sleep, so that they never go back.
+  void keep_times_of_sleep();
   // Asks the broker for the safe time and publishes the lag, if no discovery has done so for `max_age_us`, as
   // during a long upload.
   Task<void> refresh_lag(std::int64_t max_age_us);
@@ -30,7 +32,8 @@ class RunStatus {
 
   QueueContext& context_;
   std::optional<std::int64_t> safe_time_;  // the highest that the broker has reported
-  std::int64_t safe_time_seen_us_ = 0;     // monotonic time of its last report
+  std::int64_t slept_through_ = INT64_MIN;
+  std::int64_t safe_time_seen_us_ = 0;  // monotonic time of its last report
 };
 
 }  // namespace queen::sink

@@ -29,6 +29,7 @@ class StartingPoint {
   // Stores the baseline once `engine` knows every partition, unless an earlier run has.
   Task<JobResult<void>> record_baseline(WindowEngine& engine);
   bool baseline_due() const { return baseline_due_; }
+  bool is_stored() const { return !baseline_due_ && !early_removals_left_; }
   // Deletes the KV rows in which the broker noted offsets that left the log before the sink first read the
   // queue. They are not needed once the sink has stored each partition's start offset. Each call deletes one
   // page, and a later call retries failures.

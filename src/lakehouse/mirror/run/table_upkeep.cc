@@ -31,6 +31,12 @@ Task<JobResult<void>> TableUpkeep::update(WindowEngine& engine, std::int64_t saf
   co_return {};
 }
 
+std::int64_t TableUpkeep::next_duty_us() const {
+  const Committed& pointer = sequence_.pointer();
+  if (pointer.unreported_from || !latest_.is_unused(pointer)) return 0;
+  return std::min({maintainer_.next_duty_us(pointer), sequence_.hint_due_us(), glue_.next_duty_us()});
+}
+
 void TableUpkeep::interrupt() {
   maintainer_.interrupt();
   latest_.interrupt();

@@ -34,6 +34,8 @@ class TableUpkeep {
 
   // For a queue that does not exist, returns whether its table needs no maintenance for now.
   bool idle() const { return maintainer_.idle(sequence_.pointer()) && latest_.is_idle(sequence_.pointer()); }
+  // Returns the monotonic time until which the tables need nothing, unless the queue gets news.
+  std::int64_t next_duty_us() const;
   // Makes maintenance and refreshes end soon.
   void interrupt();
   // Ends them. Await it before destroying this object.

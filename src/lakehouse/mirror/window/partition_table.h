@@ -77,6 +77,7 @@ class PartitionTable {
   // Turns the unread offsets of the partitions that were last written before `frontier` into gaps. Returns
   // whether any partition has unread offsets left.
   bool pass_frontier(std::int64_t frontier);
+  bool has_unread() const { return !awaited_.empty(); }  // as of the last pass_frontier()
   bool has_gaps() const { return !gaps_.empty(); }
   // Returns the fetches for the first gaps, at most `count`. The table must not change before close_gaps().
   std::vector<FetchRequest> gap_requests(std::size_t count, std::uint64_t bytes_max) const;

@@ -75,6 +75,12 @@ bool WindowEngine::between_windows() const {
   return state_->phase == EngineState::filling && !state_->redo;
 }
 
+bool WindowEngine::is_caught_up() const {
+  const State& s = *state_;
+  const bool has_listed = positions_known() && !s.discovery.wanted && !s.discovery.parked && !s.deleted;
+  return has_listed && !s.table.has_unread() && !s.table.has_unverified_lost() && s.all_committed();
+}
+
 bool WindowEngine::positions_known() const {
   return state_->t_prev && state_->positions_known();
 }

@@ -160,6 +160,8 @@ class WindowEngine {
   // Returns whether no upload or commit of records is in progress, so that the caller may use the next commit
   // number for a change of its own, such as a merge of lake files.
   bool between_windows() const;
+  // Returns whether the lake has all that the last pass has listed, so that only a change gives more to do.
+  bool is_caught_up() const;
   // Returns whether discovery has established every partition's position, which it does first after a start.
   bool positions_known() const;
   // Returns the partitions' positions as of the last commit. Returns nullopt if they are not known yet, or

@@ -50,6 +50,9 @@ struct SinkParts {
   // The executors that encode data objects, one for each of NodeSettings::threads. If empty, the sink's
   // executor is used.
   std::vector<Executor*> builders;
+  // Renews the leases. It has the thread of the sink's executor, and runs ahead of that one's work (see
+  // YieldingLane). If null, the sink's executor is used.
+  Executor* urgent = nullptr;
   Pacer* pacer = nullptr;  // the node's limiter of background work; if null, merges are never slowed
   Job* job = nullptr;      // shows the maintenance of all tables among the jobs of the node; may be null
   // Called at the QUEEN_S3_CRASH_AT point. Defaults to std::abort().

@@ -45,10 +45,9 @@ struct SinkSupervisor::Instance {
       : broker(std::move(port)),
         store(parts.store(observed_client(parts, owner, settings, board))),
         glue(settings.glue.database.empty() ? nullptr : parts.glue(glue_client_settings(settings))),
-        calls(*broker, parts.executor,
-              [&parts, &board](bool puts, const std::string& error) {
-                board.record_kv_call(puts, error, parts.executor.clock());
-              }),
+        calls(*broker, parts.executor, kv_observer(parts, board)),
+        urgent_calls(*broker, parts.urgent != nullptr ? *parts.urgent : parts.executor,
+                     kv_observer(parts, board)),
         requests(*store, parts.executor),
         sink{.unit = settings,
              .node = parts.node,
@@ -66,8 +65,15 @@ struct SinkSupervisor::Instance {
              .crash = parts.crash,
              .claims = {},
              .rebalancer = Rebalancer(parts.node.lease_ttl_us),
-             .limit = {}},
+             .limit = {},
+             .renewer = LeaseRenewer(urgent_calls, parts.node.lease_ttl_us, log)},
         unit(sink) {}
+
+  static BrokerCalls::OnKv kv_observer(const SupervisorParts& parts, StatusBoard& board) {
+    return [&parts, &board](bool puts, const std::string& error) {
+      board.record_kv_call(puts, error, parts.executor.clock());
+    };
+  }
 
   static s3::ClientSettings observed_client(const SupervisorParts& parts, const UnitOwner& owner,
                                             const UnitSettings& settings, StatusBoard& board) {
@@ -82,7 +88,7 @@ struct SinkSupervisor::Instance {
   std::unique_ptr<BrokerPort> broker;
   std::unique_ptr<s3::ObjectStore> store;
   std::unique_ptr<s3::HttpClient> glue;
-  BrokerCalls calls;
+  BrokerCalls calls, urgent_calls;
   StoreCalls requests;
   SinkContext sink;
   SinkUnit unit;

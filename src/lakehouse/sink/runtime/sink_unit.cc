@@ -27,6 +27,12 @@ std::int64_t queue_list_interval_us(const NodeSettings& node) {
   return std::max(kListEveryAtLeastUs, node.discovery_interval_us * kListEveryIntervals);
 }
 
+// The lists take time for each queue. A new queue need not wait for them if the broker reports it.
+std::int64_t list_age_us_max(const SinkContext& sink) {
+  constexpr std::int64_t kUsPerQueue = 10 * kMsUs, kAgeUsMax = kDeletedQueueKeptUs / 2;
+  return sink.quiet ? std::min(kUsPerQueue * static_cast<std::int64_t>(sink.queues), kAgeUsMax) : 0;
+}
+
 }  // namespace
 
 std::string format_probe_error(const UnitSettings& unit, const s3::S3Error& error) {
@@ -53,6 +59,14 @@ Task<void> SinkUnit::run(Registration registration) {
   if (!reachable) co_return;
 
   TaskGroup background(sink_.executor);
+  const auto on_change = [&executor = sink_.executor, signal = has_changes_] {
+    executor.post([signal] { signal->set(); });
+  };
+  if (TakeChanges take = sink_.calls.follow_changes(on_change)) {
+    sink_.quiet.emplace();
+    background.start(stop_on_exception(follow_changes(std::move(take))));
+  }
+
   for (const std::string& queue : sink_.unit.queues) add_queue(queue);
   background.start(stop_on_exception(presence_.run(interrupt_, sink_.nodes)));
   background.start(stop_on_exception(monitor_.watch()));
@@ -61,9 +75,12 @@ Task<void> SinkUnit::run(Registration registration) {
   background.start(stop_on_exception(rebalance_loop()));
   background.start(stop_on_exception(publish_assignment()));
   if (sink_.unit.all_queues) background.start(stop_on_exception(watch_queues()));
+  const auto maintain = [this](const std::string& queue) {
+    add_queue(queue);
+    wake_queues({.queues = {queue}});
+  };
   if (sink_.calls.erasures() != nullptr)
-    background.start(stop_on_exception(
-        sync_erasures(sink_, interrupt_, [this](const std::string& queue) { add_queue(queue); })));
+    background.start(stop_on_exception(sync_erasures(sink_, interrupt_, maintain)));
 
   co_await background.join();
   co_await tasks_.join();
@@ -84,6 +101,7 @@ Task<void> SinkUnit::stop_on_exception(Task<void> part) {
 
 void SinkUnit::stop() {
   interrupt_.stop();
+  has_changes_->set();
   // While the sink tests the bucket at startup no other request is in flight, so all requests can be
   // cancelled to end the test's retries.
   if (probing_) sink_.store.store().cancel();
@@ -99,6 +117,7 @@ void SinkUnit::add_queue(const std::string& queue) {
     task = std::make_unique<QueueTask>(sink_, queue);
     // Count the queue among the sink's existing queues. Its task undoes that if the broker has no such queue.
     ++sink_.queues;
+    keys_.add(queue);
     tasks_.start(stop_on_exception(run_queue(queue)));
   }
   if (sink_.unit.all_queues)
@@ -111,6 +130,7 @@ Task<void> SinkUnit::run_queue(std::string queue) {
   co_await task.run();
   if (interrupt_.stopping() || task.state() != QueueState::missing) co_return;
   queues_.erase(queue);
+  keys_.remove(queue);
   sink_.board.forget_queue(queue);
   sink_.shared.metrics.forget_queue(sink_.tenant, queue);
 }
@@ -214,8 +234,49 @@ Task<bool> SinkUnit::probe_bucket() {
   co_return co_await interrupt_.retry<bool>(sink_.random, attempt, kSecondUs);
 }
 
+// The first change after a quiet time wakes its queue at once. Further ones are gathered for an interval.
+Task<void> SinkUnit::follow_changes(TakeChanges take) {
+  const NodeSettings& node = sink_.node;
+  while (!interrupt_.stopping()) {
+    has_changes_->clear();
+    const BrokerChanges changes = take();
+    wake_queues(changes);
+
+    sink_.quiet = {.safe_time = changes.through_us,
+                   .complete_through = changes.through_us - node.safe_guard_us,
+                   .seen_us = sink_.executor.clock().mono_us()};
+    sink_.board.set_quiet_time(*sink_.quiet);
+
+    if (changes.queues.empty() && changes.keys.empty()) {
+      co_await has_changes_->wait_for(node.discovery_interval_us);
+    } else {
+      co_await interrupt_.pause(node.discovery_interval_us);
+    }
+  }
+}
+
+// A change for which there is no task is news for watch_queues().
+void SinkUnit::wake_queues(const BrokerChanges& changes) {
+  for (const std::string& queue : changes.queues) {
+    if (const auto task = queues_.find(queue); task != queues_.end()) {
+      task->second->wake();
+    } else {
+      interrupt_.add_news();
+    }
+  }
+
+  for (const std::string& key : changes.keys) {
+    if (const std::string* queue = keys_.queue_of(key)) {
+      queues_.at(*queue)->note_request();
+    } else if (key.starts_with(kTablePolicyPrefix)) {
+      interrupt_.add_news();
+    }
+  }
+}
+
 Task<void> SinkUnit::watch_queues() {
   while (!interrupt_.stopping()) {
+    interrupt_.take_news();
     auto names = co_await sink_.calls.list_queues();
     if (names) {
       for (const std::string& name : *names) add_queue(name);
@@ -236,7 +297,10 @@ Task<void> SinkUnit::watch_queues() {
       sink_.log.warn("queue_list_failed",
                      {{"error", format_error("list queues", names.error())}, {"suppressed", *suppressed}});
     }
-    co_await interrupt_.pause(queue_list_interval_us(sink_.node));
+
+    const std::int64_t interval_us = queue_list_interval_us(sink_.node);
+    co_await interrupt_.pause(interval_us);
+    if (names) co_await interrupt_.await_news(list_age_us_max(sink_) - interval_us);
   }
 }
 

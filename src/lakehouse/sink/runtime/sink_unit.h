@@ -9,6 +9,7 @@
 
 #include "mirror/queue_task.h"
 #include "sink/runtime/bucket_monitor.h"
+#include "sink/runtime/queue_keys.h"
 #include "sink_runtime/context/sink_context.h"
 #include "sink_runtime/ownership/presence.h"
 
@@ -50,6 +51,8 @@ class SinkUnit {
   Task<std::optional<machine::KvOutcome>> write_until_done(std::vector<machine::KvOp> batch,
                                                            const Registration& registration);
   Task<bool> probe_bucket();
+  Task<void> follow_changes(TakeChanges take);
+  void wake_queues(const BrokerChanges& changes);
   Task<void> watch_queues();
   Task<void> watch_losses();
   Task<void> load_loss_counts();
@@ -68,6 +71,9 @@ class SinkUnit {
   bool probing_ = false;  // the request that tests the bucket at startup is in flight
   Presence presence_;
   BucketMonitor monitor_{sink_, presence_, interrupt_};
+  // The broker has reported a change. Its report may come after this object's end.
+  const std::shared_ptr<Signal> has_changes_ = std::make_shared<Signal>(sink_.executor);
+  QueueKeys keys_{sink_.unit.sink};
   TaskGroup tasks_;
   std::map<std::string, std::unique_ptr<QueueTask>> queues_;
 };

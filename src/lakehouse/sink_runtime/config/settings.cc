@@ -547,8 +547,9 @@ NodeSettings read_node_settings(Reader& in, const SettingsContext& context, Node
   in.integer(node.fetch_concurrency, "QUEEN_S3_FETCH_CONCURRENCY", {1, 256},
              "Maximum concurrent log reads per node; a queue makes one at a time. They share a sixteenth "
              "of QUEEN_S3_MEMORY_MB, so a high value makes each read smaller.");
-  in.integer(node.discovery_interval_us, "QUEEN_S3_DISCOVERY_INTERVAL_MS", {10, 3'600'000, kMsAsUs},
-             "How often an idle queue is polled for changed partitions, in milliseconds.");
+  in.integer(
+      node.discovery_interval_us, "QUEEN_S3_DISCOVERY_INTERVAL_MS", {10, 3'600'000, kMsAsUs},
+      "The shortest time between two looks at a queue that has been read to its end, in milliseconds.");
   in.integer(node.safe_guard_us, "QUEEN_S3_SAFE_GUARD_MS", {0, 3'600'000, kMsAsUs},
              "Minimum time between the end of a window and the applied log, in milliseconds.");
 

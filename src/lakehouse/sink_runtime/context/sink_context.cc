@@ -48,6 +48,15 @@ void QueueContext::set_absent(bool now) {
   if (row.owned_here) sink_ticket = sink.claims.take();
 }
 
+void QueueContext::wake() {
+  interrupt.add_news();
+  if (!std::exchange(row.is_asleep, false)) return;
+
+  row.advance_to(*sink.quiet);
+  sink.board.health_report(queue, *row.lag_us, sink.quiet->seen_us);
+  publish();
+}
+
 void QueueContext::report_memory(std::uint64_t bytes) {
   if (mirroring == nullptr) return sink.shared.memory.report(memory_key, bytes);
   sink.shared.memory.report_rewrite(memory_key, std::exchange(job_bytes, bytes), bytes);

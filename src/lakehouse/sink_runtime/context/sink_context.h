@@ -5,6 +5,7 @@
 
 #include <expected>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <set>
@@ -25,6 +26,7 @@
 #include "sink_runtime/monitoring/metrics.h"
 #include "sink_runtime/monitoring/status.h"
 #include "sink_runtime/ownership/lease.h"
+#include "sink_runtime/ownership/lease_renewer.h"
 #include "sink_runtime/ownership/queue_assignment.h"
 
 namespace queen::sink {
@@ -86,6 +88,10 @@ struct SinkContext {
   std::size_t nodes = 1;   // number of nodes that run this sink
   std::size_t queues = 0;  // number of queues that the sink copies, without those known not to exist
   LogRateLimiter limit;
+  LeaseRenewer renewer{calls, node.lease_ttl_us, log};
+  // Set while the broker reports its changes, so that queues may sleep (mirror/run/idle_wait.h).
+  std::optional<QuietTime> quiet = {};
+  std::size_t polling_queues = 0;  // those that are idle, but not asleep
   std::size_t next_builder = 0;
   std::uint64_t unknown_losses_written = 0;
   // This node cannot reach the bucket and another can, so it must give up its queues; see BucketMonitor.
@@ -170,6 +176,7 @@ struct MaintenanceSchedule {
   // The version of the KV row with the operator's requests for the table, as last read, and whether the lake
   // then had all records from before that row was written. A change in either starts maintenance.
   std::pair<std::uint64_t, bool> policy = {};
+  bool knows_requests = false;        // no such row has been written since they were last read
   std::uint64_t columns_version = 0;  // likewise, of the row with the operator's declarations
   std::int64_t merged_before = 0;     // log time before which the table's files need no more merging
   // A hash of the table's columns and options. If it changes, old files are considered for merging again.
@@ -200,6 +207,12 @@ struct LatestProgress {
   std::int64_t needs_history_from = 0;  // log time; the history table should keep the later records
   // No object of the latest table has a row of the erasures up to this index of the log.
   std::uint64_t erased_index = 0;
+  // What it knows of those erasures that the history table may not, by erasure_id().
+  struct Finding {
+    std::uint64_t rows = 0;
+    bool key_remains = false;
+  };
+  std::map<std::uint64_t, Finding> findings = {};
   bool is_busy = true;  // it has work left, even if the queue is deleted
   // The location of its committed metadata, or empty if it has none; and the same as Glue was last seen to
   // have it.
@@ -278,6 +291,8 @@ struct QueueContext {
     publish();
   }
   void set_absent(bool now);
+  // Makes an idle run look at the queue again. Call it before the sink's QuietTime passes the change.
+  void wake();
   // Sets the queue's last error. Logs each `event` at most once per 5 s across the sink.
   void record_error(const char* event, const std::string& message);
   // Sets this queue's usage of the node's memory budget.

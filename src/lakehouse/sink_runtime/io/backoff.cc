@@ -11,11 +11,13 @@ std::int64_t random_delay_us(Random& random, std::int64_t max_us) {
 void Interrupt::stop() {
   stopping_ = true;
   wake_.set();
+  news_.set();
 }
 
 void Interrupt::hand_off() {
   handing_off_ = true;
   wake_.set();
+  news_.set();
 }
 
 void Interrupt::hand_off_done() {

@@ -22,7 +22,7 @@ std::int64_t random_delay_us(Random& random, std::int64_t max_us);
 // Wakes a sleeping task when its sink stops or its queue is handed off. Used on a single executor.
 class Interrupt {
  public:
-  explicit Interrupt(Executor& executor) : executor_(executor), wake_(executor) {}
+  explicit Interrupt(Executor& executor) : executor_(executor), wake_(executor), news_(executor) {}
   void stop();
   void hand_off();
   // Clears the request to hand the queue to another node, so that the task can continue.
@@ -42,9 +42,16 @@ class Interrupt {
     return queen::retry<T>(random, std::move(attempt), wait);
   }
 
+  // *News* is whatever may give an idle task work. It stays until take_news(), so none is lost while the task
+  // is busy. An interruption is news too.
+  void add_news() { news_.set(); }
+  bool has_news() const { return news_.is_set(); }
+  Task<bool> await_news(std::int64_t us) { return news_.wait_for(us); }
+  void take_news() { news_.clear(); }
+
  private:
   Executor& executor_;
-  Signal wake_;
+  Signal wake_, news_;
   bool stopping_ = false;
   bool handing_off_ = false;
 };

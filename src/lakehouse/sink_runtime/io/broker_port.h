@@ -4,8 +4,10 @@
 #include <boost/describe/enum.hpp>
 #include <cstdint>
 #include <expected>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -167,6 +169,13 @@ class ErasurePort {
   virtual void submit(ErasureChange change, CallDone<machine::Nothing> done) = 0;
 };
 
+// What the broker has applied since the last look. The fields are those of broker::ChangeFeed::Changes.
+struct BrokerChanges {
+  std::set<std::string> queues = {}, keys = {};
+  std::int64_t through_us = 0;
+};
+using TakeChanges = std::function<BrokerChanges()>;
+
 // The sink's interface to the broker, for one tenant. Thread-safe. Every call returns immediately and calls
 // `done` exactly once, on an unspecified thread. A write that returns an error may still have been applied.
 class BrokerPort {
@@ -185,6 +194,9 @@ class BrokerPort {
   // Returns the names of the tenant's queues, also of deleted ones whose messages wait for a sink. It omits
   // the empty name, and may repeat one.
   virtual void list_queues(CallDone<std::vector<std::string>> done) = 0;
+  // Collects the tenant's changes for as long as the result exists, and calls `on_change`, on any thread, for
+  // the first after each look. The result is empty for a broker that must be polled.
+  virtual TakeChanges follow_changes(const std::function<void()>& /*on_change*/) { return nullptr; }
   // Returns the interface for erasures of partitions, which lives as long as this object. Null for a broker
   // that erases nothing.
   virtual ErasurePort* erasures() { return nullptr; }

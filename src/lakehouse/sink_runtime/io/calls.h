@@ -33,6 +33,9 @@ class BrokerCalls {
   // failed precondition rolled the batch back.
   Task<CallOutcome<machine::KvOpOutcome>> kv_one(machine::KvOp op);
   Task<CallOutcome<std::vector<std::string>>> list_queues();
+  TakeChanges follow_changes(const std::function<void()>& on_change) {
+    return port_.follow_changes(on_change);
+  }
   // Returns the interface for reading the broker's erasures of partitions. Null if the broker erases nothing;
   // erase() must then not be called.
   const query::ErasureReads* erasures() { return port_.erasures() ? &port_.erasures()->reads() : nullptr; }

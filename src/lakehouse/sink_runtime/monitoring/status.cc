@@ -122,6 +122,17 @@ std::string_view name_of(QueueState state) {
   return boost::describe::enum_to_string(state, "");
 }
 
+void QueueRow::advance_to(const QuietTime& quiet) {
+  safe_time = std::max(safe_time.value_or(0), quiet.safe_time);
+  complete_through = std::max(complete_through.value_or(0), quiet.complete_through);
+  lag_us = std::max<std::int64_t>(0, *safe_time - *complete_through);
+}
+
+void StatusBoard::set_quiet_time(const QuietTime& quiet) {
+  const MutexLock lock(mutex_);
+  quiet_ = quiet;
+}
+
 void StatusBoard::set_queue(const std::string& queue, const QueueRow& row) {
   const MutexLock lock(mutex_);
   queues_[queue] = row;
@@ -278,10 +289,18 @@ void StatusBoard::add_attempt_error(QueueRow& row) const {
   if (!row.last_error || row.last_error->at_us < attempt->second.at_us) row.last_error = attempt->second;
 }
 
+std::int64_t StatusBoard::stale_us_of(const std::string& queue, const Lag& lag, const Snapshot& snapshot,
+                                      std::int64_t now_us) const {
+  const auto row = snapshot.queues.find(queue);
+  if (row == snapshot.queues.end() || !row->second.is_asleep) return lag.stale_us(now_us);
+  return Lag{std::max(lag.reported_at_us, quiet_.seen_us), *row->second.lag_us}.stale_us(now_us);
+}
+
 void StatusBoard::add_queue_health(Snapshot& snapshot, std::int64_t now_us) const {
   HealthStatus& health = snapshot.health;
   for (const auto& [name, lag] : lags_)
-    if (health.ok && lag.stale_us(now_us) > stale_us_max_) health = stale_health(name, lag.stale_us(now_us));
+    if (const std::int64_t us = stale_us_of(name, lag, snapshot, now_us); health.ok && us > stale_us_max_)
+      health = stale_health(name, us);
 
   for (auto& [name, row] : snapshot.queues) {
     if (!row.missing_files.empty()) {
@@ -291,7 +310,7 @@ void StatusBoard::add_queue_health(Snapshot& snapshot, std::int64_t now_us) cons
 
     const auto lag = lags_.find(name);
     if (lag == lags_.end()) continue;
-    const std::int64_t stale_us = lag->second.stale_us(now_us);
+    const std::int64_t stale_us = stale_us_of(name, lag->second, snapshot, now_us);
     const bool stale = stale_us > stale_us_max_;
     row.healthy = !row.failing && !stale && row.missing_files.empty();
     if (row.failing && health.ok) health = stale_health(name, stale_us);
@@ -330,7 +349,10 @@ StatusBoard::Snapshot StatusBoard::snapshot(std::int64_t now_us) const {
   if (yielding_ && failures_.first != 0)
     out.bucket = {.reachable = false, .error = failures_.error, .checked_at_us = bucket_.checked_at_us};
 
-  for (auto& [name, row] : out.queues) add_attempt_error(row);
+  for (auto& [name, row] : out.queues) {
+    if (row.is_asleep) row.advance_to(quiet_);
+    add_attempt_error(row);
+  }
   add_queue_health(out, now_us);
   add_kv_failures(out);
   add_losses(out);

@@ -101,6 +101,12 @@ struct LatestStatus {
 };
 BOOST_DESCRIBE_STRUCT(LatestStatus, (), (phase, healthy, reason, complete_through, interval_us))
 
+// How far a sink knows that the queues which are asleep have had no change.
+struct QuietTime {
+  std::int64_t safe_time = 0, complete_through = 0;  // log times
+  std::int64_t seen_us = 0;                          // monotonic
+};
+
 // The status of one queue on this node. Times are log timestamps in µs.
 struct QueueRow {
   QueueState state = QueueState::claiming;
@@ -108,6 +114,7 @@ struct QueueRow {
   std::string held_by;  // name of the node that holds the queue's lease, if that is another node
   std::uint64_t k = 0;
   std::optional<std::int64_t> t_end, complete_through, safe_time, lag_us;
+  bool is_asleep = false;  // those times then follow the sink's QuietTime
   bool redo = false;
   std::uint64_t buffered_bytes = 0, partitions = 0;
   // Totals of what was committed to the bucket since the sink started on this node.
@@ -140,6 +147,8 @@ struct QueueRow {
   std::uint64_t undecoded = 0;  // binary values that were stored without decoded JSON
   ColumnsStatus columns;
   std::string columns_warning;  // why the user-defined columns for the queue are ignored; empty if they apply
+
+  void advance_to(const QuietTime& quiet);
 };
 
 struct BucketState {
@@ -185,6 +194,7 @@ class StatusBoard {
 
   void set_queue(const std::string& queue, const QueueRow& row);
   void forget_queue(const std::string& queue);
+  void set_quiet_time(const QuietTime& quiet);
   void set_bucket(BucketState bucket);
   // Records the result of one attempt at an S3 request, while the client may still be retrying. `error` is
   // empty on success.
@@ -248,6 +258,8 @@ class StatusBoard {
   // The following helpers each fill in a part of the result of snapshot(). Its `health` names the first
   // unhealthy queue that they find.
   HealthStatus stale_health(const std::string& queue, std::int64_t stale_us) const REQUIRES(mutex_);
+  std::int64_t stale_us_of(const std::string& queue, const Lag& lag, const Snapshot& snapshot,
+                           std::int64_t now_us) const REQUIRES(mutex_);
   void add_attempt_error(QueueRow& row) const REQUIRES(mutex_);
   void add_queue_health(Snapshot& snapshot, std::int64_t now_us) const REQUIRES(mutex_);
   void add_kv_failures(Snapshot& snapshot) const REQUIRES(mutex_);
@@ -258,6 +270,7 @@ class StatusBoard {
   std::map<std::string, QueueRow> queues_ GUARDED_BY(mutex_);
   // The last failed request to the bucket for each queue, by the `queue=…` segment of the object's key.
   std::map<std::string, LastError> attempt_errors_ GUARDED_BY(mutex_);
+  QuietTime quiet_ GUARDED_BY(mutex_);
   BucketState bucket_ GUARDED_BY(mutex_);
   BucketFailures failures_ GUARDED_BY(mutex_);
   std::optional<KvFailures> failed_puts_ GUARDED_BY(mutex_);

@@ -38,6 +38,10 @@ CallError lost_error(std::string text) {
   return CallError{CallFailure::precondition, std::move(text)};
 }
 
+CallError changed_error(std::string_view key, std::string_view reason) {
+  return lost_error(fmt::format("the row {} has changed since this node last saw it ({})", key, reason));
+}
+
 }  // namespace
 
 std::int64_t ttl_seconds_of(std::int64_t lease_ttl_us) {
@@ -171,8 +175,7 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::ve
     if (sent.size() > 1) ++batches_rolled_back_;
     if (index == 0) mark_lost();
     const std::string key = index < sent.size() ? sent[index].key : "";
-    co_return std::unexpected(lost_error(
-        fmt::format("the row {} has changed since this node last saw it ({})", key, written->failed_reason)));
+    co_return std::unexpected(changed_error(key, written->failed_reason));
   }
 
   const std::uint64_t version = written->ops.empty() ? 0 : written_version(written->ops[0]);
@@ -184,6 +187,17 @@ Task<CallOutcome<std::vector<machine::KvOpOutcome>>> Lease::write_fenced(std::ve
   written_at_us_ = sent_at_us;
   written->ops.erase(written->ops.begin());
   co_return std::move(written->ops);
+}
+
+void Lease::refreshed(const machine::KvOpOutcome& put, std::int64_t sent_at_us) {
+  if (written_version(put) == 0) return lose(changed_error(names_.key, put.reason));
+  version_ = written_version(put);
+  written_at_us_ = sent_at_us;
+}
+
+void Lease::lose(const CallError& error) {
+  log_.error("lease_lost", {{"error", format_error("lease refresh", error)}});
+  mark_lost();
 }
 
 Task<void> Lease::release() {

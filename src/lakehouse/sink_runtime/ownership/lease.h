@@ -1,7 +1,7 @@
 // The lease that makes one node the owner of a queue.
 //
 // The lease is a KV row with a TTL. A node claims it by creating the row, and refreshes it every third of the
-// TTL. If the node stops, the row expires and another node claims it.
+// TTL (lease_renewer.h). If the node stops, the row expires and another node claims it.
 //
 // Expiry alone does not exclude two owners: a node can pause for longer than the TTL, and then go on as if it
 // still held the lease. So safety rests on versions, not on clocks. Every write of a KV row gives it a new
@@ -94,8 +94,12 @@ class Lease {
   std::int64_t refresh_every_us() const { return refresh_interval_us(lease_ttl_us_); }
 
  private:
+  friend class LeaseRenewer;
   std::string row() const;
   machine::KvOp refresh_op() const;
+  // Takes the result of a refresh_op() that was not required.
+  void refreshed(const machine::KvOpOutcome& put, std::int64_t sent_at_us);
+  void lose(const CallError& error);
   Task<CallOutcome<ClaimResult>> take_over(std::uint64_t version);
 
   BrokerCalls& calls_;

@@ -3,8 +3,8 @@
 #pragma once
 
 #include <cstdint>
+#include <flat_set>
 #include <optional>
-#include <set>
 #include <string>
 #include <utility>
 #include <vector>
@@ -45,7 +45,7 @@ class ClaimOrder {
 
  private:
   std::size_t before(std::uint64_t ticket) const;
-  std::set<std::uint64_t> tickets_;
+  std::flat_set<std::uint64_t> tickets_;
   std::uint64_t last_ = 0;
 };
 

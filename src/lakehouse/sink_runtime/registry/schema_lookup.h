@@ -3,6 +3,7 @@
 #pragma once
 
 #include "sink_format/decoding/value_decoder.h"
+#include "sink_format/window_plan.h"
 #include "sink_runtime/context/sink_context.h"
 #include "sink_runtime/registry/schema_check.h"
 

@@ -34,6 +34,7 @@ class FakeBroker final : public BrokerPort {
   std::int64_t log_time_lag_us = 0;  // how far the time that a KV write returns is behind the wall clock
   std::optional<std::int64_t> pinned_safe;
   bool has_history = false;
+  bool reports_changes = false;  // of push() and force_put() alone, to one sink
   std::int64_t held_us = 0;
   std::uint64_t compacted = 0;
   std::uint64_t peak_read_bytes = 0;  // the largest byte limit of a read
@@ -46,6 +47,7 @@ class FakeBroker final : public BrokerPort {
     last_ = log.now = std::max(last_, log.now);
     const std::int64_t ts = log.push(partition, payload);
     last_ = std::max(last_, ts);
+    report(changes_.queues, queue);
     return ts;
   }
   FakeLog& at(const std::string& queue) {
@@ -60,6 +62,16 @@ class FakeBroker final : public BrokerPort {
   }
   void force_put(const std::string& key, const std::string& value) {
     rows[key] = KvRow{.value = value, .version = ++version_, .expires_at = std::nullopt};
+    report(changes_.keys, key);
+  }
+
+  TakeChanges follow_changes(const std::function<void()>& on_change) override {
+    if (!reports_changes) return nullptr;
+    on_change_ = on_change;
+    return [this] {
+      changes_.through_us = executor_.clock().wall_us();
+      return std::exchange(changes_, {});
+    };
   }
 
   void read(std::string queue, ReadRequest request, CallDone<ReadResponse> done) override {
@@ -136,6 +148,11 @@ class FakeBroker final : public BrokerPort {
   }
 
  private:
+  void report(std::set<std::string>& names, const std::string& name) {
+    if (!on_change_) return;
+    names.insert(name);
+    on_change_();
+  }
   static bool take(int& left) { return left > 0 && left-- > 0; }
   static std::unexpected<CallError> down() {
     return std::unexpected(CallError{CallFailure::unavailable, "retry: injected failure"});
@@ -230,6 +247,8 @@ class FakeBroker final : public BrokerPort {
   }
 
   Executor& executor_;
+  BrokerChanges changes_;
+  std::function<void()> on_change_;
   std::int64_t last_ = 0;
   std::uint64_t version_ = 100;
 };

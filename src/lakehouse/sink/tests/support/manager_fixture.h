@@ -136,6 +136,9 @@ class LinkedPort final : public BrokerPort {
   std::optional<machine::KvFound> applied_row(const std::string& key) const override {
     return env_.broker.applied_row(key);
   }
+  TakeChanges follow_changes(const std::function<void()>& on_change) override {
+    return env_.broker.follow_changes(on_change);
+  }
 
  private:
   template <class T>
