@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "base/message_content.h"
 #include "sink_format/file_scan.h"
 #include "sink_format/live_files.h"
 #include "sink_runtime/bucket/stored_window.h"
@@ -75,7 +76,7 @@ SortedChanges::SortedChanges(Workspace& work)
   merge_.emplace(runs_, HeldRun(), 1, hash_seed_);
 }
 
-Task<Outcome<void>> SortedChanges::collect(const Backlog& backlog, const OpenErasures& erasures,
+Task<Outcome<void>> SortedChanges::collect(const Backlog& backlog, OpenErasures& erasures,
                                            ChangeReader& reader, ShapeFinder& shapes) {
   const auto add = [&](const Change& change) {
     if (!change.is_delete) shapes.add(change.fields);
@@ -83,7 +84,10 @@ Task<Outcome<void>> SortedChanges::collect(const Backlog& backlog, const OpenEra
   };
   const auto take = [&](const lake::Record& record) {
     const bool is_due = record.ts >= backlog.from && record.ts < backlog.to;
-    if (is_due && !erasures.covers(record.partition, record.ts)) reader.read(record, add);
+    if (!is_due || erasures.covers(record.partition, record.ts)) return;
+    if (erasures.has_earlier_queues())
+      if (const auto key = MessageContent::of(record.payload).key) erasures.note_key(key, record.ts);
+    reader.read(record, add);
   };
 
   const auto parts = shapes.kind() == RowKind::source ? lake::RecordParts::json : lake::RecordParts::all;

@@ -32,7 +32,7 @@ class SortedChanges {
   explicit SortedChanges(Workspace& work);
 
   // Call it at most once, and first. Leaves out erased messages, and shows `shapes` each new row.
-  Task<Outcome<void>> collect(const Backlog& backlog, const OpenErasures& erasures, ChangeReader& reader,
+  Task<Outcome<void>> collect(const Backlog& backlog, OpenErasures& erasures, ChangeReader& reader,
                               ShapeFinder& shapes);
 
   // See RunMerge. After a peek() that returns null, fetch() and repeat it if is_fetch_due().

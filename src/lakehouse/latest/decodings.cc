@@ -41,7 +41,7 @@ Task<Outcome<std::vector<SuspectFiles>>> find_suspects(Workspace& work, const st
 }
 
 Task<Outcome<SchemaValues>> read_span(Workspace& work, const DecodedSpan& span,
-                                      const sink::Committed& history, const OpenErasures& erasures) {
+                                      const sink::Committed& history, OpenErasures& erasures) {
   // No message has the key of a source, so there is no change to sort.
   const Definition definition{.key = KeyKind::source};
   ChangeReader reader(definition, RowKind::message);
@@ -82,7 +82,7 @@ void add_decodings(Version& version, const SchemaValues& values, std::int64_t to
 }
 
 Task<Outcome<bool>> check_decodings(Workspace& work, std::vector<DecodedSpan>& spans,
-                                    const sink::Committed& history, const OpenErasures& erasures) {
+                                    const sink::Committed& history, OpenErasures& erasures) {
   const auto suspects = co_await find_suspects(work, spans, history);
   if (!suspects) co_return std::unexpected(suspects.error());
 

@@ -15,6 +15,6 @@ void add_decodings(Version& version, const SchemaValues& values, std::int64_t to
 
 // Returns whether some span differs, and updates it. `erasures` were read with `history`.
 Task<Outcome<bool>> check_decodings(Workspace& work, std::vector<DecodedSpan>& spans,
-                                    const sink::Committed& history, const OpenErasures& erasures);
+                                    const sink::Committed& history, OpenErasures& erasures);
 
 }  // namespace queen::latest

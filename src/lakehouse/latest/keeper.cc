@@ -41,6 +41,12 @@ bool Keeper::is_idle(const sink::Committed& history) const {
   return !is_enabled(history) || !context_.latest.is_busy;
 }
 
+bool Keeper::is_unused(const sink::Committed& history) const {
+  return !is_enabled(history) ||
+         (!context_.latest.is_busy && !context_.row.latest && !is_urgent_ && passes_.running() == 0 &&
+          !may_have_table() && seen_erasure_index_ == last_erasure_index(context_));
+}
+
 void Keeper::follow(const sink::Committed& history, std::int64_t complete_through, std::int64_t now) {
   if (!is_enabled(history) || job_.interrupt.any()) return;
   const bool has_new_window = history.k != history_.pointer.k;
@@ -340,7 +346,7 @@ Task<Outcome<void>> Keeper::act() {
   if (!is_due(expected)) co_return co_await follow_move();
 
   const History history = history_;
-  const OpenErasures erasures(job_, history.pointer);
+  OpenErasures erasures(job_, history.pointer);
   auto situation = co_await current_situation(job_, history);
   if (!situation) co_return stopped_by(std::move(situation.error()));
   const Plan plan = plan_for(*situation, *table_);
@@ -391,8 +397,7 @@ Task<Outcome<void>> Keeper::begin_table(const Situation& situation, const Plan& 
   co_return co_await mark();
 }
 
-Task<Outcome<void>> Keeper::refresh(const Situation& situation, const Plan& plan,
-                                    const OpenErasures& erasures) {
+Task<Outcome<void>> Keeper::refresh(const Situation& situation, const Plan& plan, OpenErasures& erasures) {
   const bool is_rebuilt = !table_->damage.empty();
   Workspace work = workspace();
   refreshing_ = plan.definition;
@@ -431,6 +436,7 @@ Task<Outcome<void>> Keeper::commit(Table next) {
   if (const auto written = co_await write_pointer(pointer); !written) co_return written;
   table_->state = std::move(next.state);
   table_->damage.clear();
+  show_progress();
   co_return co_await write_hint();
 }
 
@@ -500,6 +506,10 @@ void Keeper::show_progress() {
   const std::optional<Pointer>& pointer = table_->pointer;
   context_.latest.table = pointer ? pointer->table : "";
   count_unswept(pointer ? charged_bytes(*pointer, allowance()) : 0);
+  context_.latest.findings.clear();
+  for (const ErasureFinding& found :
+       table_->state ? table_->state->erasures : std::span<const ErasureFinding>())
+    context_.latest.findings[found.id] = {.rows = found.rows, .key_remains = found.key_remains};
   if (!pointer) return;
 
   // Maintenance reports the end of an erasure.

@@ -36,6 +36,8 @@ class Keeper {
   void follow(const sink::Committed& history, std::int64_t complete_through, std::int64_t now);
   // For a queue that does not exist, returns whether its table needs no work for now.
   bool is_idle(const sink::Committed& history) const;
+  // Returns whether follow() has nothing to do until the queue gets a table or an erasure.
+  bool is_unused(const sink::Committed& history) const;
 
   Task<void> wait() { return passes_.join(); }
   // Makes the running pass end soon, and keeps any other from starting.
@@ -61,7 +63,7 @@ class Keeper {
   Task<Outcome<void>> follow_move();
   Task<Outcome<void>> replace_state(std::optional<State> state);
   Task<Outcome<void>> begin_table(const Situation& situation, const Plan& plan, std::uint64_t erased_index);
-  Task<Outcome<void>> refresh(const Situation& situation, const Plan& plan, const OpenErasures& erasures);
+  Task<Outcome<void>> refresh(const Situation& situation, const Plan& plan, OpenErasures& erasures);
 
   Task<Outcome<void>> commit(Table next);
   Task<Outcome<void>> write_pointer(Pointer pointer);

@@ -196,6 +196,7 @@ class Planner {
   bool choose_start() {
     plan_.begins_anew = !continues();
     if (!plan_.begins_anew) {
+      rebuild_risk_ = why_rebuild_is_worse();
       plan_.definition = working()->definition;
       plan_.from = working()->through;
       plan_.gap = gap_since_last_refresh();
@@ -278,14 +279,14 @@ class Planner {
     if (version != nullptr && version->mixed_at > accepted_at())
       return report(
           Phase::refused, false,
-          mixes_tables(version->tables.names.at(0), version->tables.names.at(1)) +
+          mixes_tables(version->tables.names.at(0), version->tables.names.back()) +
               ", or, if no two of them have the same key, accept that with `queenctl lake ack-loss`");
     if (version != nullptr && version->outdated && version->outdated->noticed_at > accepted_at())
       return report(
           Phase::waiting, false,
           fmt::format("{}, and a rebuild {}; run `queenctl lake latest --rebuild --force`, or keep the "
                       "rows as they are with `queenctl lake ack-loss`",
-                      version->outdated->reason, why_rebuild_is_worse().value()));
+                      version->outdated->reason, rebuild_risk_.value()));
 
     if (const auto gap = blocking_gap())
       return report(
@@ -328,6 +329,7 @@ class Planner {
   const sink::Committed& history_;
   const Table& table_;
   Plan plan_;
+  std::optional<std::string> rebuild_risk_;  // as continues() has seen it
 };
 
 std::uint64_t allowed_bytes(const Pointer& pointer, const Allowance& allowance) {

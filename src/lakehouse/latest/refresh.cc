@@ -32,9 +32,11 @@ void add_findings(Version& version, const ChangeReader& reader, const ShapeFinde
         Gap{.noticed_at = now, .reason = "the messages have turned out to be Debezium's events"};
 
   EventTables& tables = version.tables;
+  const std::size_t known_tables = tables.names.size();
   for (const std::string& name : reader.tables().names) tables.add(name);
   tables.has_plain_keys = tables.has_plain_keys || reader.tables().has_plain_keys;
-  if (tables.are_mixed() && version.mixed_at == 0) version.mixed_at = now;
+  if (tables.are_mixed() && (version.mixed_at == 0 || tables.names.size() > known_tables))
+    version.mixed_at = now;
 
   if (reader.undecoded() > 0)
     version.gap =
@@ -51,7 +53,7 @@ std::int64_t last_finding_at(const Version& version) {
 }
 
 Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backlog& backlog,
-                                  const ShapeOrigin& origin, const OpenErasures& erasures, int new_shape,
+                                  const ShapeOrigin& origin, OpenErasures& erasures, int new_shape,
                                   std::int64_t now) {
   // Tombstones do not show whether a queue has Debezium's events, so that is open until there is a row.
   const bool is_undecided = version.files.empty() && version.shape && version.shape->kind == RowKind::message;
@@ -83,7 +85,7 @@ Task<Outcome<void>> apply_backlog(Workspace& work, Version& version, const Backl
 }  // namespace
 
 Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, const History& history,
-                               const OpenErasures& erasures, int last_shape) {
+                               OpenErasures& erasures, int last_shape) {
   Version version = plan.begins_anew ? first_version(plan, state.working) : state.working;
   INVARIANT(version.through == plan.from && plan.to <= std::max(history.complete_through, plan.from),
             "a version through {} would get the messages from {} to {}", version.through, plan.from, plan.to);
@@ -120,6 +122,7 @@ Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, c
   if (publishes) state.held.reset();
   state.working = std::move(version);
   state.is_published = publishes;
+  state.erasures = erasures.findings(state.erasures);
   co_return state;
 }
 
@@ -129,14 +132,22 @@ Task<Outcome<State>> erased(Workspace& work, State state, const OpenErasures& er
     const auto reserved = co_await work.reserve_memory(edit_memory_bytes(work, *version, 0));
     if (!reserved) co_return std::unexpected(reserved.error());
 
+    // Each version is counted by itself, because both may have the same row.
+    OpenErasures seen = erasures;
+    const bool lacks_keys = version->shape->kind == RowKind::debezium;
+    const auto is_erased = [&](const Change& row) {
+      const bool is_covered = seen.covers(row.partition, row.ts);
+      if (is_covered) seen.note_removed(row.partition, row.ts);
+      if (!is_covered && (row.message_key || lacks_keys)) seen.note_key(row.message_key, row.ts);
+      return is_covered;
+    };
+
     SortedChanges none(work);
-    const RowEdits edits{
-        .changes = none,
-        .is_removed = [&erasures](const Change& row) { return erasures.covers(row.partition, row.ts); },
-        .next = {.shape = *version->shape}};
+    const RowEdits edits{.changes = none, .is_removed = is_erased, .next = {.shape = *version->shape}};
     auto files = co_await edit_rows(work, *version, edits);
     if (!files) co_return std::unexpected(std::move(files.error()));
     version->files = *std::move(files);
+    state.erasures = seen.findings(state.erasures);
   }
   co_return state;
 }

@@ -9,7 +9,7 @@ namespace queen::latest {
 // Carries out a plan whose action is `refresh`. `state` is empty if the table has none that can be used. If
 // the columns change, their shape gets the id after `last_shape`. `erasures` were read with `history`.
 Task<Outcome<State>> refreshed(Workspace& work, State state, const Plan& plan, const History& history,
-                               const OpenErasures& erasures, int last_shape);
+                               OpenErasures& erasures, int last_shape);
 
 // Removes the rows of `erasures` from both versions.
 Task<Outcome<State>> erased(Workspace& work, State state, const OpenErasures& erasures);

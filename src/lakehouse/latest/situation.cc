@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 
 #include "machine/model/erasures.h"
 #include "machine/model/sink_keys.h"
@@ -89,26 +90,77 @@ std::uint64_t last_erasure_index(sink::QueueContext& context) {
 }
 
 OpenErasures::OpenErasures(sink::QueueContext& context, const sink::Committed& history)
-    : index_(last_erasure_index(context)), abandoned_(history.abandoned) {
+    : index_(last_erasure_index(context)),
+      abandoned_(history.abandoned),
+      expired_before_(history.expired_before) {
   if (index_ == 0) return;
+  const query::ErasureReads& reads = *context.sink.calls.erasures();
+  const auto add = [this](const store::ErasureKey&, const store::ErasureRow& row) {
+    by_partition_[row.partition] = {.before = row.before,
+                                    .earlier = {.requested_at = row.requested_at()},
+                                    .finding = {.id = sink::erasure_id(row.partition, row.before)}};
+    newest_index_ = std::max(newest_index_, row.index);
+    return true;
+  };
 
   // One that changes its stage between the two scans is found by a third.
   using enum store::ErasureStage;
   for (const store::ErasureStage stage : {running, kept, running})
-    context.sink.calls.erasures()->each(store::kErasures.prefix(stage, context.sink.tenant, context.queue),
-                                        [this](const store::ErasureKey&, const store::ErasureRow& row) {
-                                          by_partition_[row.partition] = {.before = row.before,
-                                                                          .requested_at = row.requested_at()};
-                                          newest_index_ = std::max(newest_index_, row.index);
-                                          return true;
-                                        });
+    reads.each(store::kErasures.prefix(stage, context.sink.tenant, context.queue), add);
+
+  for (auto& [partition, erasure] : by_partition_) {
+    erasure.earlier.before = reads.keys_elsewhere_before(context.sink.tenant, context.queue, partition);
+    if (!erasure.earlier.before) continue;
+    earlier_before_ =
+        std::max({earlier_before_, *erasure.earlier.before, abandoned_.empty() ? 0 : abandoned_.back().to});
+    has_generated_names_ = has_generated_names_ || sink::is_generated_name(partition);
+  }
 }
 
 bool OpenErasures::covers(std::string_view partition, std::int64_t ts) const {
   if (by_partition_.empty()) return false;
   const auto found = by_partition_.find(partition);
   return found != by_partition_.end() && ts < found->second.before &&
-         (ts < found->second.requested_at || !sink::is_abandoned(abandoned_, ts));
+         (ts < found->second.earlier.requested_at || !sink::is_abandoned(abandoned_, ts));
+}
+
+void OpenErasures::note_removed(std::string_view partition, std::int64_t ts) {
+  if (ts < expired_before_) ++by_partition_.find(partition)->second.finding.rows;
+}
+
+void OpenErasures::note_key(std::optional<BytesView> key, std::int64_t ts) {
+  if (ts >= earlier_before_) return;
+
+  // The history table knows the key for as long as it has the message.
+  if (!key) {
+    if (ts < expired_before_) oldest_keyless_ = std::min(oldest_keyless_, ts);
+    return;
+  }
+
+  sink::each_name_of_key(*key, has_generated_names_, [&](std::string_view name) {
+    const auto found = by_partition_.find(name);
+    if (found != by_partition_.end() && found->second.earlier.may_have(ts, ts, abandoned_))
+      found->second.finding.key_remains = true;
+  });
+}
+
+std::vector<ErasureFinding> OpenErasures::findings(std::span<const ErasureFinding> known) const {
+  std::map<std::uint64_t, ErasureFinding> by_id;
+  for (const auto& [partition, erasure] : by_partition_) {
+    ErasureFinding& finding = by_id[erasure.finding.id] = erasure.finding;
+    finding.key_remains =
+        finding.key_remains || erasure.earlier.may_have(oldest_keyless_, oldest_keyless_, {});
+  }
+
+  for (const ErasureFinding& former : known) {
+    const auto open = by_id.find(former.id);
+    if (open == by_id.end()) continue;
+    open->second.rows = std::max(open->second.rows, former.rows);
+    open->second.key_remains = open->second.key_remains || former.key_remains;
+  }
+
+  const auto says_something = [](const ErasureFinding& one) { return one.rows > 0 || one.key_remains; };
+  return by_id | std::views::values | std::views::filter(says_something) | std::ranges::to<std::vector>();
 }
 
 }  // namespace queen::latest

@@ -3,10 +3,12 @@
 
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <optional>
+#include <span>
 #include <string>
 #include <vector>
 
 #include "latest_format/documents.h"
+#include "sink_format/erased_keys.h"
 #include "sink_runtime/context/sink_context.h"
 
 namespace queen::latest {
@@ -55,17 +57,31 @@ class OpenErasures {
   // The same rule as in the history table (maintenance/erase_job.h).
   bool covers(std::string_view partition, std::int64_t ts) const;
 
+  // These gather findings(). Call the first for each row that is removed, and the second for each row or
+  // message that stays. The key is unset if it is not known, as for a row of Debezium.
+  void note_removed(std::string_view partition, std::int64_t ts);
+  void note_key(std::optional<BytesView> key, std::int64_t ts);
+  bool has_earlier_queues() const { return earlier_before_ != INT64_MIN; }
+  // Returns what has been noted, together with those of `known` whose erasures are still open.
+  std::vector<ErasureFinding> findings(std::span<const ErasureFinding> known) const;
+
  private:
-  struct Times {
-    std::int64_t before = 0, requested_at = 0;
+  struct Erasure {
+    std::int64_t before = 0;
+    sink::EarlierQueues earlier = {};
+    ErasureFinding finding = {};
   };
   struct NameHash : std::hash<std::string_view> {
     using is_transparent = void;  // NOLINT(readability-identifier-naming): the standard's name
   };
 
   std::uint64_t index_ = 0, newest_index_ = 0;
-  boost::unordered_flat_map<std::string, Times, NameHash, std::equal_to<>> by_partition_;
+  boost::unordered_flat_map<std::string, Erasure, NameHash, std::equal_to<>> by_partition_;
   std::vector<sink::AbandonedSpan> abandoned_;
+  std::int64_t expired_before_ = 0;
+  std::int64_t earlier_before_ = INT64_MIN;  // no earlier queue has a later record
+  std::int64_t oldest_keyless_ = INT64_MAX;  // of the rows whose key no table has
+  bool has_generated_names_ = false;
 };
 
 // Returns the index of the log's last erasure, of any queue.

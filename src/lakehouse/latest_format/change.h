@@ -37,6 +37,7 @@ struct Change {
   // For RowKind::message, the rest of its lake::Record.
   std::uint64_t offset = 0;
   BytesView transaction_id = {}, payload = {}, decoded_key = {};
+  std::optional<BytesView> message_key = {};  // only in a row that is read from a file
 };
 
 // Returns how many bytes append_change() writes.

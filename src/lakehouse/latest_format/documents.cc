@@ -44,7 +44,8 @@ bool is_valid_state(const State& state) {
 }  // namespace
 
 void EventTables::add(std::string_view name) {
-  if (names.size() < 2 && !std::ranges::contains(names, name)) names.emplace_back(name);
+  constexpr std::size_t kNamesMax = 1000;
+  if (names.size() < kNamesMax && !std::ranges::contains(names, name)) names.emplace_back(name);
 }
 
 std::uint64_t Version::rows() const {

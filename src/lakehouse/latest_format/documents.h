@@ -120,7 +120,7 @@ BOOST_DESCRIBE_STRUCT(DecodedSpan, (), (from, to, values, suspects))
 
 // The tables that Debezium's events say they are of.
 struct EventTables {
-  std::vector<std::string> names = {};  // the first two
+  std::vector<std::string> names = {};  // the first thousand
   bool has_plain_keys = false;          // some key does not name its table
 
   void add(std::string_view name);
@@ -145,7 +145,7 @@ struct Version {
   std::uint64_t maintained_k = 0;  // of the history table, when the spans were last checked
 
   EventTables tables = {};
-  std::int64_t mixed_at = 0;  // when they were found to be mixed
+  std::int64_t mixed_at = 0;  // when they were found to be mixed, or last got another name
 
   std::uint64_t rows() const;
   std::uint64_t bytes() const;
@@ -153,6 +153,14 @@ struct Version {
 BOOST_DESCRIBE_STRUCT(Version, (),
                       (definition, through, shape, shape_basis, files, keyless, gap, outdated, spans,
                        maintained_k, tables, mixed_at))
+
+// What the receipt of an open erasure must say, although the history table may no longer show it.
+struct ErasureFinding {
+  std::uint64_t id = 0;      // see sink_format/erased_keys.h
+  std::uint64_t rows = 0;    // removed ones whose messages have expired from the history table
+  bool key_remains = false;  // a row of an earlier queue may be the entity's
+};
+BOOST_DESCRIBE_STRUCT(ErasureFinding, (), (id, rows, key_remains))
 
 // Everything that a table consists of. It is an object in its folder.
 struct State {
@@ -163,10 +171,12 @@ struct State {
   std::vector<std::string> metadata = {};
   std::uint64_t metadata_bytes = 0;
   bool shows_misfits = false;
+  std::vector<ErasureFinding> erasures = {};
 
   const Version* published() const { return is_published ? &working : held ? &*held : nullptr; }
 };
-BOOST_DESCRIBE_STRUCT(State, (), (working, is_published, held, metadata, metadata_bytes, shows_misfits))
+BOOST_DESCRIBE_STRUCT(State, (),
+                      (working, is_published, held, metadata, metadata_bytes, shows_misfits, erasures))
 
 // The table as it was committed at the time `at`. A grace period later, what it does not refer to is deleted.
 struct Mark {

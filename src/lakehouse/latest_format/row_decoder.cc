@@ -91,7 +91,7 @@ Result<RowDecoder> RowDecoder::open(const RowLayout& layout, BytesView file, Par
       part == Part::keys ? layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId})
       : part == Part::labels
           ? layout.columns_with(
-                {kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId})
+                {kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId, kKeyFieldId})
           : layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId,
                                  kGenFieldId, kSchemaFieldId, kFieldsFieldId, kOffsetFieldId,
                                  kTransactionIdFieldId, kPayloadFieldId, kKeyFieldId, kValueFieldId,
@@ -117,6 +117,7 @@ Result<Change> RowDecoder::read(std::uint64_t index) {
     if (id == kIntegerKeyFieldId)
       change.key = BytesView(integer_key_ = lake::key_of_integer(number_in(cell.value)));
     if (id == lake::kPartitionFieldId) partition = bytes_in(cell.value);
+    if (id == lake::kKeyFieldId) change.message_key = bytes_in(cell.value);
     if (id == lake::kTsFieldId) change.ts = number_in(cell.value);
     if (id == kGenFieldId) change.gen = static_cast<std::uint64_t>(number_in(cell.value));
     if (id == kSchemaFieldId) change.schema = static_cast<std::uint32_t>(number_in(cell.value));

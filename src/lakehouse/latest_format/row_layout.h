@@ -76,7 +76,8 @@ class RowEncoder {
 
 class RowDecoder {
  public:
-  // With `labels`, a change has only its key, partition, time and generation; with `keys`, only the first.
+  // With `labels`, a change has only its key, partition, time, generation and message key; with `keys`, only
+  // the first.
   enum class Part : std::uint8_t { keys, labels, whole };
   // `file` must outlive it. Errors, also of read(): as in lake/plain_file.h.
   static Result<RowDecoder> open(const RowLayout& layout, BytesView file, Part part);

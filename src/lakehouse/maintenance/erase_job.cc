@@ -2,11 +2,10 @@
 
 #include <ranges>
 
-#include "base/hash.h"
 #include "base/message_content.h"
-#include "base/text.h"
 #include "maintenance/rewrite.h"
 #include "query/state/erasure_reads.h"
+#include "sink_format/erased_keys.h"
 #include "sink_format/erasure_record.h"
 #include "store/schema/tables.h"
 
@@ -76,17 +75,11 @@ bool may_have_keys(const ManifestObject& object, const Committed& pointer) {
   return column != object.statistics.end() && std::cmp_less(column->null_count, object.records);
 }
 
-// Prefixes of the partition names that a Kafka topic with one partition per key generates if a key is not a
-// valid name (docs/guides/kafka.md).
-constexpr std::string_view kHexKeyPrefix = "hex:", kHashedKeyPrefix = "xxh3:";
-
 // Scans a table's files, and removes the rows of erased partitions.
 //
-// A partition often stands for one entity. The lake belongs to the queue's name, though, and an earlier queue
-// of that name may have kept the entity's records in other partitions, with the entity as their key, as a
-// Kafka topic with numbered partitions does. Removing those would leave holes that no reader of the lake
-// could tell from a loss. So the scan only looks for them, and the erasure ends as `incomplete` if there are
-// any.
+// An earlier queue may have kept the entity's records in other partitions (erased_keys.h). Removing those
+// would leave holes that no reader of the lake could tell from a loss. So the scan only looks for them, and
+// the erasure ends as `incomplete` if there are any, here or in the table of latest rows.
 //
 // The scan's progress is a time, not a file, so that it stays true when a merge replaces files.
 class ErasureScan {
@@ -105,16 +98,24 @@ class ErasureScan {
       if (!row || row->before != erasure.before || row->lake.state >= LakeErasureState::erased) continue;
 
       if (erasure.rewritten() && erasure.k == 0) erasure.k = draft_.pointer.maintained_k;
-      const auto last = has_unmanaged_files || erasure.key_remains ? LakeErasureState::incomplete
-                                                                   : LakeErasureState::erased;
-      const bool is_swept = erasure.k <= swept_k && row->index <= context.mirroring->latest.erased_index;
+      const LatestProgress& latest = context.mirroring->latest;
+      const bool is_swept = erasure.k <= swept_k && row->index <= latest.erased_index;
+      TableErasure reported = erasure;
+      if (const auto found = latest.findings.find(erasure_id(erasure.partition, erasure.before));
+          found != latest.findings.end()) {
+        reported.rows = std::max(reported.rows, found->second.rows);
+        if (found->second.key_remains) reported.key_remains = true;
+      }
+
+      const auto last = has_unmanaged_files || reported.key_remains ? LakeErasureState::incomplete
+                                                                    : LakeErasureState::erased;
       const LakeErasureState state = is_swept ? last : LakeErasureState::deleting;
 
       // After a restore, the inventory can have the progress that the former broker made with this erasure.
       // That still holds, but a report must not take the erasure past the step that records it in the bucket.
       const bool is_recorded = row->lake.state > LakeErasureState::pending;
       if (reporting && is_recorded && erasure.rewritten() && state != row->lake.state)
-        reporting = co_await report_erasure(context, erasure, state);
+        reporting = co_await report_erasure(context, reported, state);
       erasures_.push_back(std::move(erasure));
     }
   }
@@ -136,11 +137,10 @@ class ErasureScan {
       const auto row = sink.calls.erasures()->find(sink.tenant, draft_.context.queue, erasure.partition);
       targets_.emplace(erasure.partition,
                        Target{.erasure = &erasure,
-                              .requested_at = row ? row->requested_at() : erasure.before,
-                              .keys_elsewhere_before = sink.calls.erasures()->keys_elsewhere_before(
-                                  sink.tenant, draft_.context.queue, erasure.partition)});
-      if (erasure.partition.starts_with(kHexKeyPrefix) || erasure.partition.starts_with(kHashedKeyPrefix))
-        has_generated_names_ = true;
+                              .earlier = {.requested_at = row ? row->requested_at() : erasure.before,
+                                          .before = sink.calls.erasures()->keys_elsewhere_before(
+                                              sink.tenant, draft_.context.queue, erasure.partition)}});
+      has_generated_names_ = has_generated_names_ || is_generated_name(erasure.partition);
     }
   }
 
@@ -168,10 +168,7 @@ class ErasureScan {
  private:
   struct Target {
     TableErasure* erasure;
-    std::int64_t requested_at = 0;
-    // Before this time, an earlier queue of the same name may have stored the data to erase in other
-    // partitions, with the erased partition's name as the message key. Unset if there was no such queue.
-    std::optional<std::int64_t> keys_elsewhere_before = {};
+    EarlierQueues earlier = {};
     bool key_remains = false;
     std::int64_t unreadable_from = INT64_MAX;
     std::uint64_t dropped = 0;  // rows that were erased from the file that is being rewritten
@@ -243,19 +240,14 @@ class ErasureScan {
     // When an erasure is run again after a restore from a backup, its cutoff may be later than the original
     // request, to catch messages that the restored broker made from erased timers or dead letters. Keep a
     // record that is newer than the request but was written before the restore: it cannot be one of those.
-    if (record.ts >= target->second.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
+    if (record.ts >= target->second.earlier.requested_at && is_abandoned(draft_.pointer.abandoned, record.ts))
       return false;
     ++target->second.dropped;
     return true;
   }
 
-  // Returns whether records with timestamps in [first, last] may come from an earlier queue of this name,
-  // which stored the data to erase in other partitions. That is also assumed for the periods that a restore
-  // from a backup has discarded, because the broker does not know which queues existed then.
   bool may_be_elsewhere(const Target& target, std::int64_t first, std::int64_t last) const {
-    if (!target.keys_elsewhere_before || first >= target.requested_at) return false;
-    const auto overlaps = [&](const AbandonedSpan& span) { return span.from <= last && first < span.to; };
-    return first < *target.keys_elsewhere_before || std::ranges::any_of(draft_.pointer.abandoned, overlaps);
+    return target.earlier.may_have(first, last, draft_.pointer.abandoned);
   }
 
   // Checks whether a record that stays in the table has the name of an erased partition as its message key,
@@ -270,10 +262,7 @@ class ErasureScan {
         target->second.key_remains = true;
     };
 
-    note(*key);
-    if (!has_generated_names_) return;
-    note(std::string(kHexKeyPrefix) + hex_lower(*key));
-    note(std::string(kHashedKeyPrefix) + hex_lower(xxh3_128(*key).view()));
+    each_name_of_key(*key, has_generated_names_, note);
   }
 
   // Called when a file with records from the time `from` on cannot be read. Saves the error, and keeps the

@@ -130,6 +130,9 @@ def test_the_events_of_a_second_table_are_refused_until_that_is_accepted(table):
     table.produce(plain(3, event("c", {"id": 3}, table="bills")))
     table.assert_rows([{"id": 1}, {"id": 2}, {"id": 3}])
 
+    table.produce(plain(1, event("c", {"id": 1}, table="notes")))
+    assert "public.notes" in wait_latest(table.broker, "orders", phase="refused", healthy=False)["reason"]
+
 
 @pytest.mark.full
 def test_routed_shards_stay_apart_and_the_truncation_of_one_is_not_published(table):

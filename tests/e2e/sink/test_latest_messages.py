@@ -6,7 +6,7 @@ import pytest
 
 from backups import back_up, restore
 from column_tables import AUTOMATIC, MAINTENANCE, Table, is_typed_column, type_of, without_empty
-from erasures import erase, wait_erasure
+from erasures import erase, erasure_path, wait_erasure
 from iceberg_readers import DuckDb
 from kafka_support import Kafka, bootstrap_of, kafka_env
 from lake import LakeLocation
@@ -267,6 +267,30 @@ def test_an_erasure_leaves_no_object_with_the_row_and_revives_no_older_one(make_
     table.wait_swept()
     assert [key for key, content in bucket.objects().items() if b"SECRET" in content] == []
     table.assert_verified(rows=1)
+
+
+@pytest.mark.full
+def test_a_receipt_covers_the_rows_of_an_earlier_topic_that_only_the_latest_table_has(make_broker, bucket):
+    table = start_latest(make_broker, bucket, **SHORT_GRACE)
+    node = table.broker
+    table.produce({"key": b"ada", "value": b'{"name":"SECRET"}', "partition": 0})
+    table.turn_on("key")
+    table.wait_complete()
+    assert node.session.put(node.url(f"{ROUTES}/retention"), json={"retentionSeconds": 1}, timeout=60).ok
+    wait_table(node, lambda queue: queue["contents"]["rows"] == 0)
+    assert node.session.put(node.url(f"{ROUTES}/retention"), json={"retentionSeconds": 3600}, timeout=60).ok
+
+    assert node.session.delete(node.url("/api/v1/resources/queues/orders"), timeout=60).ok
+    table.push({"name": "eve"}, partition="eve")
+    erase(node, "ada")
+    assert wait_erasure(node, "ada")["lake"]["state"] == "incomplete"
+
+    assert node.post(erasure_path("0") + "?wholePartition=true", {}).ok
+    receipt = wait_erasure(node, "0")
+    assert (receipt["lake"]["state"], receipt["lake"]["rows"], receipt["notes"]) == ("erased", 1, [])
+    table.assert_rows([])
+    erase(node, "ada")
+    assert wait_erasure(node, "ada")["lake"]["state"] == "erased"
 
 
 @pytest.mark.full

@@ -195,7 +195,7 @@ TEST_F(DebeziumEvents, AreMixedIfTheyHaveTwoTablesAndAKeyWithoutItsTable) {
   for (const char* shard : {"a", "a", "b", "c"})
     read_from(shard, fmt::format(R"({{"id":7,"__dbz__physicalTableIdentifier":"{}"}})", shard));
   read({.value = R"({"ts_ms":1})", .key = R"({"serverName":"heartbeat"})"});
-  EXPECT_THAT(changes.tables().names, ElementsAre("shop.a", "shop.b"));
+  EXPECT_THAT(changes.tables().names, ElementsAre("shop.a", "shop.b", "shop.c"));
   EXPECT_FALSE(changes.tables().are_mixed());
 
   read_from("a", kKey);
