@@ -165,7 +165,9 @@ void ReplicaJobs::describe(Health& out) const {
 }
 
 std::optional<std::string> ReplicaJobs::hold_warning() const {
-  return jobs_.leading() ? retention_.holds().warning(context_.logs.stats().bytes) : std::nullopt;
+  // The disk check asks ten times a second, and stats() visits every queue's log.
+  if (!jobs_.leading() || retention_.holds().list().empty()) return std::nullopt;
+  return retention_.holds().warning(context_.logs.stats().bytes);
 }
 
 // Records this node's encryption key as the one in use before any request needs it, so that a node that joins
