@@ -1,0 +1,122 @@
+"""The scenarios of `scripts/bench wide` for the lake, the PostgreSQL sink and queenctl."""
+
+import contextlib
+import random
+import resource
+import subprocess
+from collections.abc import Callable, Iterator, Sequence
+
+import servers
+from postgres_pipelines import Database
+from sink_support import wait_for
+from wide_support import PATIENCE_SECONDS, Cost, Figure, Floor, Json, Meter, Node, Scenario, order
+
+LAKE_ROWS, FIELDS_IN_A_ROW = 100_000, 10
+LAKE_SETTINGS = {"QUEEN_S3_MAX_WINDOW_MS": "1000", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "86400000"}
+PARTITIONS = 16
+PROGRAM_RUNS = 20
+
+
+def children_cpu_seconds() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
+
+
+def program_cost(*command: object) -> Cost:
+    meter = Meter(children_cpu_seconds)
+    for _ in range(PROGRAM_RUNS):
+        subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
+    return meter.cost_of(PROGRAM_RUNS)
+
+
+def mirror(node: Node, messages: Sequence[tuple[object, object]]) -> None:
+    def rows() -> int:
+        return sum((queue.get("contents") or {}).get("rows", 0) for queue in node.get("/api/v1/lake")["queues"])
+
+    expected = rows() + len(messages)
+    node.push(messages)
+    wait_for("the table's rows", lambda: rows() >= expected, PATIENCE_SECONDS)
+
+
+def lake_row_cost(node: Node, fields: int) -> Cost:
+    """From the push to the table. A first round makes the columns."""
+    choose = random.Random(fields).sample
+    messages = [
+        (number % PARTITIONS, {f"field_{field}": number for field in choose(range(fields), FIELDS_IN_A_ROW)})
+        for number in range(LAKE_ROWS)
+    ]
+    mirror(node, [("0", {f"field_{field}": 1 for field in range(fields)})] * 100)
+
+    meter = Meter(node.cpu_seconds)
+    mirror(node, messages)
+    return meter.cost_of(LAKE_ROWS)
+
+
+def sparse_rows(node: Node, fields: int) -> Iterator[Figure]:
+    yield Figure("Mirror a row with ten fields", {Floor.LAKE_ROW: 1}, lake_row_cost(node, fields), "lake")
+
+
+def verification(node: Node, rows: int) -> Iterator[Figure]:
+    for first in range(0, rows, rows // 4):
+        mirror(node, [(number % PARTITIONS, order(number)) for number in range(first, first + rows // 4)])
+
+    queenctl = servers.queen_binary.with_name("queenctl")
+    url = f"http://127.0.0.1:{node.server.port}"
+    meter = Meter(lambda: node.cpu_seconds() + children_cpu_seconds())
+    command = [queenctl, "lake", "verify", "q", "--lake", node.directory / "lake", "--url", url]
+    subprocess.run(list(map(str, command)), check=True, stdout=subprocess.DEVNULL)
+
+    yield Figure("Verify a row", {Floor.LAKE_ROW: 1}, meter.cost_of(rows), "queenctl")
+    yield Figure("Start", {Floor.PROCESS: 1}, program_cost(queenctl, "--version"), "queenctl")
+
+
+def sink_row_cost(node: Node, database: Database, name: str, messages: Sequence[tuple[object, Json]]) -> Cost:
+    """Of the broker and the database together, for upserts into a new table."""
+    database.sql(f"CREATE TABLE {name} (id int PRIMARY KEY, total int CHECK (total >= 0), status text, note text)")
+    node.push(messages, queue=name)
+    path = f"/api/v1/connectors/{name}"
+    sink = {
+        "kind": "sink",
+        "connection": {"url": f"postgresql://postgres@127.0.0.1:{database.port}/postgres"},
+        "sink": {"queue": name, "table": name, "mode": "upsert"},
+    }
+
+    def is_drained() -> bool:
+        status = node.get(path).get("status") or {}
+        return bool(status.get("messages", 0) + status.get("deadLetters", 0) >= len(messages))
+
+    meter = Meter(lambda: node.cpu_seconds() + database.connector_cpu_seconds())
+    node.send("PUT", path, sink)
+    wait_for("the sink's rows", is_drained, PATIENCE_SECONDS, 0.02)
+    cost = meter.cost_of(len(messages))
+    node.send("DELETE", path)
+    return cost
+
+
+def plain_row(number: int) -> tuple[object, Json]:
+    return number % PARTITIONS, order(number)
+
+
+def postgres_sink(node: Node, rows: int) -> Iterator[Figure]:
+    chance = random.Random(rows).random
+    inputs: dict[str, Callable[[int], tuple[object, Json]]] = {
+        "of which 1% are bad": lambda n: (n % PARTITIONS, order(n) | ({"total": -1} if chance() < 0.01 else {})),
+        "with a partition for each": lambda n: (n, order(n)),
+        "with optional fields": lambda n: (
+            n % PARTITIONS,
+            {name: value for name, value in order(n).items() if name == "id" or chance() < 0.7},
+        ),
+    }
+
+    with contextlib.ExitStack() as stack:
+        database = Database(stack)
+        for number, (kind, message_of) in enumerate(inputs.items()):
+            cost = sink_row_cost(node, database, f"t{number}", [message_of(n) for n in range(rows)])
+            yield Figure(f"Upsert rows {kind}", {Floor.DATABASE_ROW: 1}, cost, "PostgreSQL sink")
+
+
+SCENARIOS = {
+    "sparse-rows": Scenario(sparse_rows, 90, "columns", LAKE_SETTINGS, has_lake=True),
+    "verify": Scenario(verification, 4800, "rows", LAKE_SETTINGS, has_lake=True),
+    "postgres-sink": Scenario(postgres_sink, 3000, "rows"),
+}
