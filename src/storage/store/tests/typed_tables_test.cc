@@ -394,6 +394,31 @@ TEST(TypedQueue, ANewDelayVisitsOnlyPartitionsWithUnreadMessages) {
   EXPECT_EQ(store.next_ready(kGroup, {}, kPidEnd, 0).later_us, 1'000'000);
 }
 
+// A cursor is damaged, so a visit would abort.
+TEST(TypedQueue, AnAppendVisitsOnlyTheGroupsThatHadReadEverything) {
+  constexpr GroupId kSecond{kGroup.value + 1};
+  Store store(VerifyReads::yes);
+  populate(store, 1);
+  store.put_group({kGroup, kQueue, std::string(kDefaultTenant), "g", GroupRow{}});
+  store.put_group({kSecond, kQueue, std::string(kDefaultTenant), "other", GroupRow{}});
+  ++*const_cast<char*>(store.group(kGroup)->name.view().data());
+
+  Partition row = store.partition(Pid{1}).value();
+  const auto append = [&] {
+    ++row.last_offset;
+    store.put_partition(Pid{1}, row);
+  };
+  append();
+  append();
+
+  CursorRow consumed;
+  consumed.committed = row.last_offset;
+  store.put_cursor(Pid{1}, kSecond, consumed);
+  EXPECT_FALSE(store.next_ready(kSecond, {}, kPidEnd, 0).pid);
+  append();
+  EXPECT_EQ(store.next_ready(kSecond, {}, kPidEnd, 0).pid, Pid{1});
+}
+
 TEST(NameIndex, FindsEveryNameAfterItIsSplit) {
   constexpr std::uint64_t kNames = 60'000;
   detail::NameIndex index;

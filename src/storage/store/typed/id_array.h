@@ -18,6 +18,10 @@ class IdSet {
     const auto last = words_.empty() ? words_.end() : std::prev(words_.end());
     words_.try_emplace(last, id / 64)->second |= std::uint64_t{1} << (id % 64);
   }
+  bool contains(std::uint64_t id) const {
+    const auto word = words_.find(id / 64);
+    return word != words_.end() && (word->second >> (id % 64) & 1) != 0;
+  }
   // Removes `id`, which must be in the set.
   void erase(std::uint64_t id) {
     const auto word = words_.find(id / 64);

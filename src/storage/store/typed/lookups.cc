@@ -218,6 +218,11 @@ bool changes_readiness(const Group* before, const Group& after) {
   return was_registered && subscription_start_us(*before->row) != subscription_start_us(*after.row);
 }
 
+bool keeps_ready_times(const Queue& queue, const Partition& before, const Partition& after) {
+  return after.last_offset > before.last_offset && after.last_created_at >= before.last_created_at &&
+         after.log_start == before.log_start && hold_of(&queue) == Hold{};
+}
+
 bool may_have_ready(const TypedView& view, const Group& group) {
   return group.row && (view.cursor_count(group.id) > 0 ||
                        view.counters(group.queue).last_push_us >= subscription_start_us(*group.row));

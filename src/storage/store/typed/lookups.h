@@ -112,6 +112,9 @@ std::int64_t ready_at(const TypedView& view, Pid pid, const Group& group);
 // partition must call put_partition() for it.
 bool changes_readiness(const Queue* before, const Queue& after);
 bool changes_readiness(const Group* before, const Group& after);
+// Returns whether a change of a partition leaves ready_at() as it is for every group for which that is not
+// kNever. So it is with an append, unless the queue delays its messages.
+bool keeps_ready_times(const Queue& queue, const Partition& before, const Partition& after);
 // Returns false if the group certainly has nothing to read in any partition. Takes constant time.
 bool may_have_ready(const TypedView& view, const Group& group);
 

@@ -91,9 +91,12 @@ class IndexCheck {
   std::size_t check_ready(const GroupSlot& slot) {
     std::size_t pending = 0;
     const IdSet& pids = queues_[slot.group.queue].pids;
+    const IdSet& unread_by_all = rows_.queue(slot.group.queue)->unread_by_all;
     for (auto id = pids.next(0); id; id = pids.next(*id + 1)) {
       const Pid pid{*id};
       const std::int64_t at_us = ready_at(tables_, pid, slot.group);
+      expect(!unread_by_all.contains(*id) || slot.ready.due_us(pid) != kNever,
+             "partition {} counts as unread by all groups, but {} lacks it", *id, slot.group.name.view());
       if (at_us == kNever || (pid >= slot.ready_end && slot.ready.due_us(pid) == kNever)) continue;
       ++pending;
       expect(slot.ready.due_us(pid) == at_us && slot.ready.next(pid, kPidEnd, at_us).pid == pid,

@@ -104,6 +104,8 @@ struct QueueSlot {
   WriteTimes write_times;
   NameIndex partition_names;
   std::vector<GroupSlot*> registered;
+  // Partitions that are known to be in the ready set of every registered group. It may lack some.
+  IdSet unread_by_all;
   std::optional<BacklogCounters> backlog;
 };
 
@@ -259,6 +261,8 @@ struct TypedState {
   // that checkpoint began and are not in it yet. Returns how many rows it copied.
   std::size_t collect(Pid pid, PartitionSlot& slot);
   void update_ready(const TypedView& view, Pid pid, GroupSlot& slot);
+  // Adds the partition to the ready sets that lack it, after a change for which keeps_ready_times() is true.
+  void add_to_ready_sets(const TypedView& view, Pid pid, QueueSlot& owner);
   // Wakes the group's waiting pops if it now has fewer leases than `leases_before` and its concurrency is
   // limited.
   void report_ended_lease(const GroupSlot& slot, std::size_t leases_before);

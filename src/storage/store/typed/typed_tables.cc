@@ -38,6 +38,10 @@ void retime_ready(const TypedView& view, GroupSlot& slot) {
     slot.ready.set(*pid, ready_at(view, *pid, slot.group));
 }
 
+void forget_unread(QueueSlot& owner, Pid pid) {
+  if (owner.unread_by_all.contains(pid.value)) owner.unread_by_all.erase(pid.value);
+}
+
 void erase_if_unused(TypedState& state, Pid pid, const PartitionSlot& slot) {
   if (!slot.exists() && slot.cursors.empty() && slot.appends.empty()) state.rows.partitions.erase(pid.value);
 }
@@ -47,8 +51,22 @@ void erase_if_unused(TypedState& state, Pid pid, const PartitionSlot& slot) {
 void detail::TypedState::update_ready(const TypedView& view, Pid pid, GroupSlot& slot) {
   if (!slot.group.row) return;
   const TypedTables::ReadyChange ready{slot.group.queue, ready_at(view, pid, slot.group)};
-  if (slot.ready.set(pid, ready.at_us) == ready.at_us || ready.at_us == kNever) return;
+  if (slot.ready.set(pid, ready.at_us) == ready.at_us) return;
+  if (ready.at_us == kNever) return forget_unread(*rows.queue(slot.group.queue), pid);
   if (ready_changes.empty() || ready_changes.back() != ready) ready_changes.push_back(ready);
+}
+
+void detail::TypedState::add_to_ready_sets(const TypedView& view, Pid pid, QueueSlot& owner) {
+  if (owner.unread_by_all.contains(pid.value)) return;
+
+  // Only a partition that no group has caught up with is noted, since any other would soon be forgotten.
+  bool was_in_all = true;
+  for (GroupSlot* registered : owner.registered) {
+    if (registered->ready.due_us(pid) != kNever) continue;
+    was_in_all = false;
+    update_ready(view, pid, *registered);
+  }
+  if (was_in_all) owner.unread_by_all.insert(pid.value);
 }
 
 void detail::TypedState::report_ended_lease(const GroupSlot& slot, std::size_t leases_before) {
@@ -290,9 +308,10 @@ void TypedTables::put_queue(Queue row) {
   const bool changes_members = has_history(before) || has_history(&row);
 
   accounts().charge(row.tenant, charged_bytes(row) - (before != nullptr ? charged_bytes(*before) : 0));
-  const QueueSlot& slot = typed_->rows.put_queue(std::move(row));
+  QueueSlot& slot = typed_->rows.put_queue(std::move(row));
   if (!rebuilds) return;
 
+  slot.unread_by_all = {};
   std::size_t visits = index_step();
   for (GroupSlot* registered : slot.registered) {
     if (changes_members || registered->ready.size() > visits) {
@@ -321,7 +340,11 @@ void TypedTables::put_group(Group row) {
   const bool rebuilds = changes_readiness(before, row);
   if (before == nullptr) accounts().charge(row.tenant, charged_bytes(row));
   GroupSlot& slot = typed_->rows.put_group(std::move(row));
-  if (std::size_t visits = index_step(); rebuilds) typed_->build_ready(*this, slot, visits);
+  if (!rebuilds) return;
+
+  typed_->rows.queue(slot.group.queue)->unread_by_all = {};
+  std::size_t visits = index_step();
+  typed_->build_ready(*this, slot, visits);
 }
 
 void TypedTables::erase_queue(QueueId id) {
@@ -353,19 +376,23 @@ void TypedTables::put_partition(Pid pid, const Partition& row) {
   if (detail::WriteTimes::rank_of(row.last_write_at) != detail::WriteTimes::rank_of(slot.row.last_write_at))
     owner.write_times.note(pid, row.last_write_at);
 
+  // With one group, looking for the partition in its set costs as much as updating the set.
+  const bool only_adds = owner.registered.size() > 1 && keeps_ready_times(owner.queue, slot.row, row);
   slot.row = row;
   slot.checksum = checksum_of(pid, owner.queue, slot);
   typed_->write_sum += slot.checksum;
   if (!std::exchange(slot.dirty, true))
     typed_->changes.count(kEncodedPartitionBytes + owner.queue.name.size() + slot.name.size());
 
+  if (only_adds) return typed_->add_to_ready_sets(*this, pid, owner);
   for (GroupSlot* registered : owner.registered) typed_->update_ready(*this, pid, *registered);
 }
 
 void TypedTables::erase_partition(Pid pid) {
   PartitionSlot& slot = typed_->change(pid);
-  for (GroupSlot* registered : typed_->rows.queue(slot.row.queue)->registered)
-    registered->ready.set(pid, kNever);
+  QueueSlot& owner = *typed_->rows.queue(slot.row.queue);
+  for (GroupSlot* registered : owner.registered) registered->ready.set(pid, kNever);
+  forget_unread(owner, pid);
   accounts().charge(pid, typed_->rows.erase_partition(pid, slot));
   slot.dirty = false;
   typed_->write_sum -= slot.checksum;
