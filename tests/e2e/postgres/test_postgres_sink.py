@@ -470,6 +470,18 @@ def test_halving_keeps_the_order_of_each_partition_and_tolerates_equal_ids(broke
     assert status["messages"] == 3 * 56
 
 
+def test_a_message_whose_parent_is_later_in_the_batch_waits_for_it(broker, database):
+    database.sql("CREATE TABLE t (id serial, n int PRIMARY KEY, parent int REFERENCES t, CHECK (n > 0))")
+    rows = {"a": [(2, 1), (3, 2)], "b": [(-1, None), (4, None)], "c": [(1, None)]}
+    broker.push([item("q", name, {"n": n, "parent": parent}) for name in rows for n, parent in rows[name]])
+    start_sink(broker, database, table="t", mode="append")
+
+    wait_drained(broker)
+    assert database.sql("SELECT n FROM t WHERE n <> 4 ORDER BY id") == [(1,), (2,), (3,)]
+    assert database.sql("SELECT count(*) FROM t") == [(4,)]
+    assert [letter["data"]["n"] for letter in dead_letters(broker, "q")] == [-1]
+
+
 @full
 def test_workers_that_deadlock_make_no_dead_letter(broker, database):
     database.sql("""

@@ -240,6 +240,10 @@ class PqSinkDatabase final : public SinkDatabase {
     return std::unexpected(Rejection{.reason = "the statements are too large", .blames_message = false});
   }
 
+  static std::unexpected<Rejection> unusable_message(std::string reason) {
+    return std::unexpected(Rejection{.reason = std::move(reason), .may_pass_later = false});
+  }
+
   // The name is only for people to read, so it must never make a transaction fail.
   std::string storable_name(std::string_view name) const {
     std::string out = to_valid_utf8(name);
@@ -306,7 +310,7 @@ class PqSinkDatabase final : public SinkDatabase {
     for (const SinkMessage& message : messages) {
       if (bytes > kSinkStatementBytesMax) return too_many();
       auto parameters = parameters_of(message, params_, table_.money_parameters);
-      if (!parameters) return std::unexpected(Rejection{.reason = std::move(parameters.error())});
+      if (!parameters) return unusable_message(std::move(parameters.error()));
 
       bytes += settings_.statement.size();
       for (const SqlValue& value : *parameters) bytes += sizeof value + (value ? value->size() : 0);
@@ -322,7 +326,7 @@ class PqSinkDatabase final : public SinkDatabase {
       if (statements.sql_bytes() > kSinkStatementBytesMax) return too_many();
       auto change = message.marker_of.empty() ? change_of(message, settings_.mode, table_)
                                               : RowChange{.source_table = std::string(message.marker_of)};
-      if (!change) return std::unexpected(Rejection{.reason = std::move(change.error())});
+      if (!change) return unusable_message(std::move(change.error()));
 
       if (out.source_table.empty()) out.source_table = change->source_table;
       if (out.source_table != change->source_table)

@@ -21,6 +21,8 @@ constexpr auto kStatesOfConflicts = std::to_array<std::string_view>({"40001", "4
 // A constraint, a view's check option, a value that is too large or too deep, and RAISE.
 constexpr auto kStatesOfRefusedRows =
     std::to_array<std::string_view>({"23", "44", "54000", "54001", "P0001"});
+// A value that its type refuses, a NULL where none may be, a failed CHECK, and a value that is too large.
+constexpr auto kStatesOfBadValues = std::to_array<std::string_view>({"22", "23502", "23514", "54"});
 
 // The printed expression lacks the cast to the column's type.
 constexpr std::string_view kTargetDefaultsQuery = R"sql(
@@ -129,7 +131,12 @@ Task<ConnectorResult<std::optional<Rejection>>> judge_failed_write(SinkSession& 
   FaultTrial trial(session, write);
   const auto blamed = co_await trial.blames_message();
   if (!blamed) co_return blamed.error();
-  co_return *blamed ? std::optional(Rejection{.reason = error.message}) : std::nullopt;
+  if (!*blamed) co_return std::optional<Rejection>();
+
+  // A statement of the user's may compute its values from other rows.
+  const bool may_pass_later =
+      write.settings.mode == SinkMode::sql || !has_state_in(error, kStatesOfBadValues);
+  co_return std::optional(Rejection{.reason = error.message, .may_pass_later = may_pass_later});
 }
 
 }  // namespace queen::postgres

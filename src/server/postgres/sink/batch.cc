@@ -44,7 +44,10 @@ class BatchWriter {
         items.push_back({&leased, given, is_event ? repair_fields_of(given.payload) : RepairFields()});
       }
     }
-    co_return co_await write_or_halve(items);
+
+    Done done = co_await write_or_halve(items);
+    while (done && !postponed_.empty()) done = co_await try_postponed(items);
+    co_return done;
   }
 
  private:
@@ -57,6 +60,12 @@ class BatchWriter {
   };
   using Items = std::span<const Item>;
   using Attempt = ConnectorResult<std::optional<Rejection>>;
+
+  // A message that is written by itself, and how often that has failed.
+  struct Suspect {
+    const Item* item;
+    std::uint32_t attempts = 0, conflicts = 0;
+  };
 
   // What one transaction is about to do.
   struct Changes {
@@ -71,13 +80,18 @@ class BatchWriter {
 
   bool is_cdc() const { return settings_.mode == SinkMode::cdc; }
 
-  // The first half is finished before the second begins, and a refused message ends its partition's part in
-  // the batch. So no message is written before an earlier one of its partition is settled.
+  // Partitions are written one after another, so only the last one that was postponed can still come up.
+  bool is_stopped(const LeasedPartition& leased) const {
+    return leased.fate != LeasedPartition::Fate::open ||
+           (!postponed_.empty() && postponed_.back().item->leased == &leased);
+  }
+
+  // The first half is finished before the second begins, and a message that is refused or postponed stops its
+  // partition. So no message is written before an earlier one of its partition is settled.
   Task<Done> write_or_halve(Items items) {
-    while (!items.empty() && items.front().leased->fate != LeasedPartition::Fate::open)
-      items = items.subspan(1);
+    while (!items.empty() && is_stopped(*items.front().leased)) items = items.subspan(1);
     if (items.empty()) co_return {};
-    if (items.size() == 1) co_return co_await write_alone(items.front());
+    if (items.size() == 1) co_return co_await write_alone({.item = &items.front()});
 
     const Attempt attempt = co_await transact(items);
     if (!attempt) co_return attempt.error();
@@ -88,22 +102,43 @@ class BatchWriter {
     co_return co_await write_or_halve(items.subspan(half));
   }
 
-  Task<Done> write_alone(const Item& item) {
+  // The postponed messages of all partitions share one pause. `all` is the whole batch.
+  Task<Done> try_postponed(Items all) {
+    co_await context_.pause(kSinkAttemptPauseUs);
+
+    const std::vector<Suspect> suspects = std::exchange(postponed_, {});
+    for (const Suspect& suspect : suspects) {
+      if (Done tried = co_await write_alone(suspect); !tried) co_return tried;
+
+      const Items later = all.subspan(static_cast<std::size_t>(suspect.item - all.data()) + 1);
+      const auto is_other = [&](const Item& item) { return item.leased != suspect.item->leased; };
+      const Items rest(later.begin(), std::ranges::find_if(later, is_other));
+      if (Done written = co_await write_or_halve(rest); !written) co_return written;
+    }
+    co_return {};
+  }
+
+  // Writes the message, refuses it, or postpones its next attempt.
+  Task<Done> write_alone(Suspect suspect) {
+    const Item& item = *suspect.item;
     // A held message is tried again without end, so it needs no further attempts now.
     const std::uint32_t attempts_max = settings_.mode == SinkMode::cdc ? 1 : settings_.max_attempts;
 
-    for (std::uint32_t attempts = 0, conflicts = 0;;) {
+    while (true) {
       const Attempt attempt = co_await transact({&item, 1});
       if (!attempt) co_return attempt.error();
       if (!*attempt) co_return {};
 
       if (learn_renewals()) continue;
 
-      const auto& [reason, blames_message] = **attempt;
-      if (blames_message && ++attempts >= attempts_max) co_return co_await refuse(item, reason);
-      if (!blames_message && ++conflicts >= kSinkConflictsMax)
+      const auto& [reason, blames_message, may_pass_later] = **attempt;
+      if (blames_message && ++suspect.attempts >= attempts_max) co_return co_await refuse(item, reason);
+      if (!blames_message && ++suspect.conflicts >= kSinkConflictsMax)
         co_return ConnectorError{Code::refused, reason};
-      co_await context_.pause(kSinkAttemptPauseUs);
+      if (!may_pass_later) continue;
+
+      postponed_.push_back(suspect);
+      co_return {};
     }
   }
 
@@ -336,6 +371,7 @@ class BatchWriter {
   SinkTransactions& session_;
   Renewals renewals_;
   bool knows_renewals_ = false;
+  std::vector<Suspect> postponed_;  // in the order of the batch
 };
 
 }  // namespace

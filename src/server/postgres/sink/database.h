@@ -63,6 +63,8 @@ struct Rejection {
   // One of the messages cannot be written as it is. If false, there were too many at once, or the transaction
   // has conflicted with another.
   bool blames_message = true;
+  // The cause is not in the message's values alone, as with a foreign key whose row has yet to arrive.
+  bool may_pass_later = true;
 };
 
 struct SinkKeyColumn {
