@@ -205,6 +205,18 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
     )
 
 
+def test_only_the_ripe_windows_count_against_the_limit_of_a_response(make_broker):
+    broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
+    broker.push([{"queue": "in", "partition": "p", "payload": 1}])
+    query, (partition, _, _) = query_of(broker), take(broker)
+    for end in range(40):
+        committed(broker, query, partition, state_ops=[upsert(f"w{end}", {"windowEnd": end, "sum": "x" * 50_000})])
+
+    assert list(state(broker, query, partition, ripe_at_or_before=1)) == ["w0", "w1"]
+    everything = broker.post("/streams/v1/state/get", {"query_id": query, "partition_id": partition})
+    assert everything.json()["code"] == "memory_pressure"
+
+
 def test_state_beyond_the_response_budget_must_be_read_in_parts(make_broker):
     broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
     query = query_of(broker)

@@ -31,10 +31,15 @@ std::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
 
   std::vector<StreamsState> out;
   std::uint64_t bytes = 0;
-  const auto add = [&](std::string key, BytesView row) {
-    bytes += sizeof(StreamsState) + key.size() + row.size();
+  // Returns false if the result is full. Only a row that is selected has its key decoded.
+  const auto add = [&](BytesView encoded, const auto& key_of) {
+    store::StreamsStateRow row = store::kStreamsState.row_of(encoded);
+    if (filter.selects && !filter.selects(row.value)) return true;
+
+    std::string key = key_of();
+    bytes += sizeof(StreamsState) + key.size() + encoded.size();
     if (bytes > filter.bytes_max && !out.empty()) return false;
-    out.push_back({std::move(key), store::kStreamsState.row_of(row)});
+    out.push_back({std::move(key), std::move(row)});
     return true;
   };
 
@@ -43,7 +48,8 @@ std::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   if (!filter.keys.empty()) {
     for (std::string& key : keys) {
       const auto row = store::kStreamsState.find(view, {query, pid, key});
-      if (row && !add(std::move(key), *row)) return std::unexpected(StreamsStateError::too_large);
+      if (row && !add(*row, [&key] { return std::move(key); }))
+        return std::unexpected(StreamsStateError::too_large);
     }
     return out;
   }
@@ -55,7 +61,7 @@ std::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   bool fits = true;
   store::kStreamsState.each(view, start,
                             [&](const store::Stored<store::StreamsStateKey, store::StreamsStateRow>& stored) {
-                              fits = add(stored.key().key, stored.value);
+                              fits = add(stored.value, [&stored] { return stored.key().key; });
                               return fits;
                             });
   if (!fits) return std::unexpected(StreamsStateError::too_large);

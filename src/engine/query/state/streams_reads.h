@@ -2,6 +2,7 @@
 #pragma once
 
 #include <expected>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -20,6 +21,7 @@ struct StreamsStateFilter {
   std::vector<std::string> keys;  // the keys of the stream query's state to read; empty = all
   std::string key_prefix;
   std::uint64_t bytes_max = UINT64_MAX;  // limits the total size of the result, unless it is a single row
+  std::function<bool(std::string_view value)> selects = nullptr;  // runs under the store's lock; null = all
 };
 enum class StreamsStateError : std::uint8_t { not_found, too_large };
 struct StreamsPartitionFilter {

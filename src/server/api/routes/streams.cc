@@ -196,7 +196,10 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
   if (!pid) co_return not_found("not found");
   const auto bytes_max =
       std::max(request.settings().responses->large_bytes_left(), ResponseBudget::kSmallBytesMax);
-  const auto rows = reads.state(request.tenant, *query, *pid, {std::move(in.keys), in.key_prefix, bytes_max});
+  query::StreamsStateFilter filter{std::move(in.keys), in.key_prefix, bytes_max};
+  if (const auto ms = in.ripe_at_or_before)
+    filter.selects = [ms](std::string_view value) { return is_ripe(value, *ms); };
+  const auto rows = reads.state(request.tenant, *query, *pid, filter);
   if (!rows && rows.error() == query::StreamsStateError::not_found) co_return not_found("not found");
   if (!rows)
     co_return RequestError{
@@ -205,9 +208,7 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
                     "fewer rows with keys or key_prefix, or raise QUEEN_RESPONSE_BUDGET_MB",
                     bytes_max)};
   StreamsState out;
-  for (const auto& [key, row] : *rows)
-    if (!in.ripe_at_or_before || is_ripe(row.value, *in.ripe_at_or_before))
-      out.rows.push_back({key, wire::raw(row.value), row.updated});
+  for (const auto& [key, row] : *rows) out.rows.push_back({key, wire::raw(row.value), row.updated});
   co_return out;
 }
 
