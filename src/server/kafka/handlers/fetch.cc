@@ -51,6 +51,7 @@ class FetchJob {
   };
   // The most that a batch and a record add to the size of the payloads.
   static constexpr std::int64_t kBatchBytes = record_batch::kHeaderBytes, kRecordBytes = 24;
+  static constexpr std::size_t kBoundsAtOnce = 256;  // partitions, under one lock of the store
 
   Task<Reply<void>> resolve_partitions() {
     constexpr std::int16_t kTopicIdsFrom = 13;
@@ -72,9 +73,11 @@ class FetchJob {
         call_.memory.charge(sizeof(query::FetchEntry) + topic->name.size());
         if (topic_ids_.empty() || topic_ids_.back() != topic->id) topic_ids_.push_back(topic->id);
         entries_.push_back(
-            {topic->name, std::to_string(partition.partition),
-             static_cast<std::uint64_t>(partition.fetch_offset),
-             static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20))});
+            {.queue = topic->name,
+             .partition = std::to_string(partition.partition),
+             .offset = static_cast<std::uint64_t>(partition.fetch_offset),
+             .bytes_max = static_cast<std::uint64_t>(std::clamp(partition.partition_max_bytes, 1, 8 << 20)),
+             .bounds_only = true});
         results_.push_back(&result);
         formats_.push_back({TopicCompression::setting_of(*topic), topic->uses_append_time()});
       }
@@ -117,7 +120,14 @@ class FetchJob {
     // Stop adding records after a time, because even a few bytes can take long to read if they are parts of
     // large appends.
     const std::int64_t enough_us = call_.context.clock.mono_us() + 250 * kMsUs;
+    query::FetchResults bounds;
     for (std::size_t i = 0; i < entries_.size(); ++i) {
+      if (i % kBoundsAtOnce == 0) bounds = co_await read_bounds(i);
+      if (!bounds.empty() && is_at_end(entries_[i], bounds[i % kBoundsAtOnce])) {
+        set_bounds(*results_[i], bounds[i % kBoundsAtOnce]);
+        continue;
+      }
+
       const Reply<void> turn = co_await turns_.next();
       if (bytes_ > 0 && call_.context.clock.mono_us() >= enough_us) bytes_max_ = 0;
       Code code = turn ? Code::none : turn.error().code;
@@ -125,6 +135,27 @@ class FetchJob {
       if (code != Code::none) fail(*results_[i], code);
     }
     if (bytes_ > 0) charge_ = budget.charge(static_cast<std::uint64_t>(bytes_));
+  }
+
+  // Most partitions of a consumer that keeps up have nothing new, and one look at the store shows that for
+  // many. Returns nothing after an error, which the read of each partition then reports.
+  Task<query::FetchResults> read_bounds(std::size_t first) {
+    if (const Reply<void> turn = co_await turns_.next(); !turn) co_return query::FetchResults();
+
+    const auto some = std::span(entries_).subspan(first, std::min(kBoundsAtOnce, entries_.size() - first));
+    const query::FetchLimits limits;
+    auto bounds = co_await call_.broker().queries().read(call_.tenant, some, limits);
+    co_return bounds ? *std::move(bounds) : query::FetchResults();
+  }
+
+  static bool is_at_end(const query::FetchEntry& entry, const query::FetchEntryResponse& bounds) {
+    return bounds.error == query::EntryError::none && entry.offset == bounds.high_watermark;
+  }
+
+  static void set_bounds(fetch_response::PartitionData& result, const query::FetchEntryResponse& read) {
+    result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read.high_watermark);
+    result.log_start_offset = static_cast<std::int64_t>(read.first_readable);
+    result.aborted_transactions.emplace();
   }
 
   Task<Code> read_one(query::FetchEntry& entry, const Format& format, fetch_response::PartitionData& result) {
@@ -153,9 +184,7 @@ class FetchJob {
     if (!read) co_return read.error().code;
     if (read->error != query::EntryError::none)
       co_return caught_up_.value_or(true) ? Code::offset_out_of_range : Code::not_leader_or_follower;
-    result.high_watermark = result.last_stable_offset = static_cast<std::int64_t>(read->high_watermark);
-    result.log_start_offset = static_cast<std::int64_t>(read->first_readable);
-    result.aborted_transactions.emplace();
+    set_bounds(result, *read);
     append_records(read->messages.messages, room, format, entry, result.records);
     full_ = full_ || (bytes_ > 0 && entry.offset < read->high_watermark);
     co_return Code::none;
@@ -224,7 +253,7 @@ class FetchJob {
   const FetchRequest& request_;
   Turns turns_{call_, Turns::On::readers};
   FetchResponse response_;
-  std::vector<query::FetchEntry> entries_;               // with the next offset to read
+  std::vector<query::FetchEntry> entries_;               // with the next offset to read; `bounds_only`
   std::vector<fetch_response::PartitionData*> results_;  // of each entry
   std::vector<Format> formats_;                          // the same
   std::vector<Uuid> topic_ids_;
