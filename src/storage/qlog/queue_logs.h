@@ -347,6 +347,8 @@ class QueueLogs {
 
   // Returns the ascending file ids of every log, without the files that are waiting to be unlinked.
   virtual std::map<LogId, std::vector<std::uint32_t>> files() const = 0;
+  // Returns how many ids files() has for the log, without visiting the other logs.
+  virtual std::size_t file_count(LogId log) const = 0;
   // Returns whether the log exists. A removed log is recreated by the next write to it.
   virtual bool exists(LogId log) const = 0;
 

@@ -120,8 +120,7 @@ void QueueSegments::add(LogId queue_id, Pid pid) {
   const LogId log = layout_.of_partition(queue_id, pid);
   if (std::find(counted_.begin(), counted_.end(), log) != counted_.end()) return;
   counted_.push_back(log);
-  const auto found = files_.find(log);
-  count_ += found == files_.end() ? 0 : found->second.size();
+  count_ += logs_.file_count(log);
 }
 
 // Returns the offset up to which a partition counts as consumed: the lowest committed offset of the named

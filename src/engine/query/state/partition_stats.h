@@ -118,13 +118,13 @@ Attempts attempts_at(store::CursorRow cursor, const store::Partition& partition,
 // Counts the log files of a set of partitions. A shared log is counted once.
 class QueueSegments {
  public:
-  explicit QueueSegments(const qlog::QueueLogs& logs) : layout_(logs.layout()), files_(logs.files()) {}
+  explicit QueueSegments(const qlog::QueueLogs& logs) : logs_(logs), layout_(logs.layout()) {}
   void add(LogId queue_id, Pid pid);
   std::uint64_t count() const { return count_; }
 
  private:
+  const qlog::QueueLogs& logs_;
   const qlog::Layout layout_;
-  const std::map<LogId, std::vector<std::uint32_t>> files_;
   std::vector<LogId> counted_;
   std::uint64_t count_ = 0;
 };

@@ -56,6 +56,7 @@ class QueueLogsImpl final : public QueueLogs {
   Result<std::optional<AppendHashes>> hashes_at(LogId log, Pid pid, std::uint64_t offset) override;
   Result<std::uint32_t> raw_bytes_of(LogId log, Pid pid, const AppendInfo& append) override;
   std::map<LogId, std::vector<std::uint32_t>> files() const override;
+  std::size_t file_count(LogId log) const override;
   bool exists(LogId log) const override { return find(log) != nullptr; }
   std::vector<LogFiles> take_changed_files() override;
   bool files_changed() const override;

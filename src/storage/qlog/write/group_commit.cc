@@ -426,6 +426,11 @@ std::map<LogId, std::vector<std::uint32_t>> QueueLogsImpl::files() const {
   return all;
 }
 
+std::size_t QueueLogsImpl::file_count(LogId log) const {
+  const auto found = find(log);
+  return found ? found->listed_files().size() : 0;
+}
+
 std::vector<LogId> QueueLogsImpl::log_ids() const {
   std::vector<LogId> ids;
   {
