@@ -201,7 +201,8 @@ def test_a_missing_file_holds_up_no_fill_of_the_others(start, bucket):
 
 
 def test_a_frequent_field_takes_the_place_of_a_rare_one_in_a_full_table(start):
-    table = start(**MAINTENANCE)
+    # Without optimisation, one step for so many columns can take as long as the tests' usual lease.
+    table = start(**MAINTENANCE, QUEEN_S3_LEASE_TTL_MS="30000")
     table.commit(*({"id": n, f"rare{n}": 1} for n in range(999)))
     table.commit(*({"id": n, "late": 2} for n in range(999, 1100)))
 

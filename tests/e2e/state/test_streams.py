@@ -205,11 +205,12 @@ def test_state_is_filtered_and_sorted_by_bytes(broker):
     )
 
 
+@pytest.mark.full
 def test_only_the_ripe_windows_count_against_the_limit_of_a_response(make_broker):
     broker = make_broker(QUEEN_RESPONSE_BUDGET_MB="1").start()
     broker.push([{"queue": "in", "partition": "p", "payload": 1}])
     query, (partition, _, _) = query_of(broker), take(broker)
-    for end in range(40):
+    for end in range(700):  # above 32 MiB in all
         committed(broker, query, partition, state_ops=[upsert(f"w{end}", {"windowEnd": end, "sum": "x" * 50_000})])
 
     assert list(state(broker, query, partition, ripe_at_or_before=1)) == ["w0", "w1"]

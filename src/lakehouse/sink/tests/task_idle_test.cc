@@ -97,5 +97,23 @@ TEST(YieldingLane, LetsTheWorkOfItsThreadGoFirstAndKeepsItsOwnInOrder) {
   EXPECT_TRUE(std::ranges::is_sorted(done));
 }
 
+TEST(YieldingLane, YieldsAfterOneLongStep) {
+  ManualClock clock(kEpoch);
+  ManualExecutor thread(clock);
+  YieldingLane lane(thread);
+  int done = 0, before_urgent = -1;
+  for (int i = 0; i < 10; ++i)
+    lane.post([&] {
+      clock.advance(kSecond / 10);
+      ++done;
+    });
+
+  thread.post([&] { before_urgent = done; });
+  thread.run_for(2 * kSecond);
+
+  EXPECT_EQ(before_urgent, 1);
+  EXPECT_EQ(done, 10);
+}
+
 }  // namespace
 }  // namespace queen::sink::test::task_idle_test

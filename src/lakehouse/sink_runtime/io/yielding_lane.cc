@@ -19,7 +19,10 @@ void YieldingLane::post_at(std::int64_t mono_us, Work work) {
 
 void YieldingLane::take_turn() {
   constexpr int kStepsPerTurn = 8;
-  for (int step = 0; step < kStepsPerTurn; ++step) {
+  constexpr std::int64_t kTurnUs = 1000;  // a step for a table with a thousand columns takes much longer
+  const std::int64_t ends_us = clock().mono_us() + kTurnUs;
+
+  for (int step = 0; step < kStepsPerTurn && (step == 0 || clock().mono_us() < ends_us); ++step) {
     MutexLock lock(mutex_);
     has_turn_ = !ready_.empty();
     if (!has_turn_) return;

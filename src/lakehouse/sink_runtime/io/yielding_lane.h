@@ -1,7 +1,8 @@
 // An executor that runs on the thread of another, and lets that one's own work go first.
 //
 // Thousands of queues may be runnable on the sink's thread at once. They use a lane, and the renewal of
-// leases uses the thread directly, so it waits for a few steps however many are queued.
+// leases uses the thread directly, so it waits for a few short steps, or one long one, however many are
+// queued.
 #pragma once
 
 #include <deque>

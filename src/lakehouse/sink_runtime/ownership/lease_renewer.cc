@@ -26,7 +26,7 @@ void LeaseRenewer::schedule(const std::shared_ptr<State>& state) {
     state->is_scheduled = false;
     if (state->by_key.empty()) return;
     schedule(state);
-    spawn(state->calls.executor(), renew_all(state));
+    start(renew_all(state));
   });
 }
 
