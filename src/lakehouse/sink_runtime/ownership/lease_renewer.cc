@@ -10,7 +10,8 @@ LeaseRenewer::LeaseRenewer(BrokerCalls& calls, std::int64_t lease_ttl_us, Logger
     : state_(std::make_shared<State>(calls, refresh_interval_us(lease_ttl_us), std::move(log))) {}
 
 void LeaseRenewer::add(Lease& lease, std::function<void()> before_renewal) {
-  const bool is_new = state_->by_key.try_emplace(lease.names_.key, &lease, std::move(before_renewal)).second;
+  Held held{.lease = &lease, .before_renewal = std::move(before_renewal)};
+  const bool is_new = state_->by_key.try_emplace(lease.names_.key, std::move(held)).second;
   INVARIANT(is_new, "{} is held twice", lease.names_.key);
   if (!state_->is_scheduled) schedule(state_);
 }
