@@ -38,9 +38,9 @@ struct Context {
                                     settings.responses,
                                     log};
   request::Deadlines deadlines{timers};
-  std::shared_ptr<ScanQueue> scans = std::make_shared<ScanQueue>(broker.admin());
+  std::shared_ptr<ScanQueue> scans = std::make_shared<ScanQueue>(broker.admin(), timers);
   // For reads that wait for a bucket, so that a tenant has one at a time in memory.
-  std::shared_ptr<ScanQueue> lake_scans = std::make_shared<ScanQueue>(broker.admin());
+  std::shared_ptr<ScanQueue> lake_scans = std::make_shared<ScanQueue>(broker.admin(), timers);
   qlog::CompressorPool compressors{};
   FairPool* parsers = nullptr;  // set before the first request
   WarningLimiter ignored_warnings{};

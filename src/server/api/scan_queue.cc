@@ -24,10 +24,26 @@ bool ScanQueue::is_full(const std::string& tenant) {
 }
 
 void ScanQueue::post(std::string tenant, http::Responder* client, UniqueFunction<void()> work) {
-  post_turn(std::move(tenant), client, [scan = std::move(work)](EndTurn end_turn) mutable {
+  // `end_turn` keeps this object alive.
+  auto run = [this, tenant, scan = std::move(work)](EndTurn end_turn) mutable {
+    const std::int64_t before_us = timers_.clock().thread_cpu_us();
     scan();
+    charge(tenant, timers_.clock().thread_cpu_us() - before_us);
     end_turn();
-  });
+  };
+  post_turn(std::move(tenant), client, std::move(run));
+}
+
+void ScanQueue::charge(const std::string& tenant, std::int64_t cpu_us) {
+  const std::int64_t began_us = timers_.clock().mono_us() - cpu_us;
+  const MutexLock lock(mutex_);
+  std::erase_if(paid_at_us_, [began_us](const auto& entry) { return entry.second <= began_us; });
+  paid_at_us_.try_emplace(tenant, began_us).first->second += 2 * cpu_us;
+}
+
+std::int64_t ScanQueue::pause_us(const std::string& tenant) const {
+  const auto found = paid_at_us_.find(tenant);
+  return found == paid_at_us_.end() ? 0 : found->second - kBurstUs - timers_.clock().mono_us();
 }
 
 void ScanQueue::post_turn(std::string tenant, http::Responder* client, UniqueFunction<void(EndTurn)> work) {
@@ -46,6 +62,11 @@ void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
   threads_.post([self = shared_from_this(), tenant = std::move(tenant), line = std::move(line)] {
     MutexLock lock(self->mutex_);
     if (line->empty()) return void(self->lines_.erase(tenant));
+    if (const std::int64_t pause_us = self->pause_us(tenant); pause_us > 0) {
+      lock.unlock();
+      return self->timers_.post_after(pause_us, [self, tenant, line] { self->run_next(tenant, line); });
+    }
+
     Scan scan = std::move(line->front());
     line->pop_front();
     const bool others_wait = !line->empty();

@@ -1,5 +1,6 @@
 // Lets each tenant run one scan at a time. A read that visits every partition can take a second, and all
-// tenants and the metrics endpoint share two threads for such work.
+// tenants and the metrics endpoint share two threads for such work. A tenant that keeps scanning gets half of
+// a core, because its next scan waits as long as the earlier ones have computed.
 #pragma once
 
 #include <deque>
@@ -7,6 +8,7 @@
 #include <memory>
 #include <string>
 
+#include "base/async/executor.h"
 #include "base/mutex.h"
 #include "broker/admin_service.h"
 #include "http/server.h"
@@ -21,8 +23,10 @@ void shed_request(http::Responder& client);
 class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
  public:
   static constexpr std::size_t kWaitingMax = 1024;  // per tenant
+  // The processor time that a tenant's scans may take without a pause, after it has been idle.
+  static constexpr std::int64_t kBurstUs = 2'000'000;
 
-  explicit ScanQueue(broker::AdminService& threads) : threads_(threads) {}
+  ScanQueue(broker::AdminService& threads, Executor& timers) : threads_(threads), timers_(timers) {}
 
   // Sheds the tenant's waiting scans whose client has gone, if there are too many. Returns true if there
   // still are.
@@ -46,10 +50,15 @@ class ScanQueue : public std::enable_shared_from_this<ScanQueue> {
   using Line = std::deque<Scan>;
 
   void run_next(std::string tenant, std::shared_ptr<Line> line);
+  void charge(const std::string& tenant, std::int64_t cpu_us);
+  std::int64_t pause_us(const std::string& tenant) const REQUIRES(mutex_);
 
   broker::AdminService& threads_;
+  Executor& timers_;
   Mutex mutex_;
   std::map<std::string, std::weak_ptr<Line>> lines_ GUARDED_BY(mutex_);
+  // By tenant, the time at which its scans so far will have taken half of a core on average.
+  std::map<std::string, std::int64_t> paid_at_us_ GUARDED_BY(mutex_);
 };
 
 }  // namespace queen::api

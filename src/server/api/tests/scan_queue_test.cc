@@ -61,6 +61,29 @@ TEST_F(Scans, AreRejectedOnlyWhileTheLimitOfConnectedClientsWaits) {
   EXPECT_EQ(replies[5]->responses.at(0).status, 429);
 }
 
+TEST_F(Scans, OfATenantThatKeepsScanningTakeHalfOfTheTime) {
+  constexpr std::int64_t kScanUs = 500'000, kScans = 100;
+  const std::int64_t began_us = clock.mono_us();
+  std::int64_t done = 0;
+  for (int i = 0; i < kScans; ++i)
+    context->scans->post("poller", nullptr, [&] {
+      clock.advance(kScanUs);
+      ++done;
+    });
+
+  run_all();
+  EXPECT_EQ(done, ScanQueue::kBurstUs / kScanUs + 1);
+  const auto other = scan('b');
+  run_all();
+  EXPECT_EQ(response_of(other), "200 []");
+
+  while (done < kScans) {
+    timers.run_for(kScanUs / 10);
+    run_all();
+  }
+  EXPECT_EQ(clock.mono_us() - began_us, 2 * kScans * kScanUs - ScanQueue::kBurstUs - kScanUs);
+}
+
 constexpr std::string_view kBrowseLake = "/api/v1/messages?queue=lake";
 
 TEST_F(Scans, DoNotWaitBehindAReadOfTheLake) {
