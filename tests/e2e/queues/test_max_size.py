@@ -2,6 +2,9 @@
 
 import asyncio
 import base64
+import http.client
+import json
+import signal
 
 from api_errors import status_and_code
 from published_client import with_client
@@ -132,3 +135,33 @@ def test_a_large_queue_is_counted_and_searched_to_its_last_partition(make_broker
     configure(broker, "q", maxSize=2)
     wait_until(lambda: try_push(broker, "b").ok)
     assert_full(try_push(broker, "c"))
+
+
+def test_a_push_to_a_full_queue_fails_alone_among_pushes_that_arrive_together(broker):
+    configure(broker, "full", maxSize=1)
+    push_id_objects(broker, "full", "a")
+    push_id_objects(broker, "q", "old")
+    items = [{"queue": "q", "partition": f"p{n % 9}", "transactionId": f"id{n}", "payload": n} for n in range(24)]
+    items[5] = {"queue": "full", "partition": "p", "payload": 5}
+    items[11] = {"queue": "q", "partition": "p", "transactionId": "old", "payload": 11}
+    items[20] = items[19]
+    connections = [http.client.HTTPConnection("127.0.0.1", broker.port, timeout=60) for _ in items]
+    for connection in connections:
+        connection.request("GET", "/health")
+        connection.getresponse().read()
+
+    broker.process.send_signal(signal.SIGSTOP)  # so that one turn reads all the requests
+    for connection, item in zip(connections, items):
+        connection.request("POST", "/api/v1/push", json.dumps({"items": [item]}))
+    broker.process.send_signal(signal.SIGCONT)
+    bodies = [json.load(connection.getresponse()) for connection in connections]
+    for connection in connections:
+        connection.close()
+
+    assert bodies.pop(5)["code"] == "queue_full"
+    del items[5]
+    assert [result["status"] for [result] in bodies].count("duplicate") == 2
+    for item, [result] in zip(items, bodies):
+        stored = broker.fetch_all("q", item["partition"])[result["offset"]]
+        assert stored["transactionId"] == item["transactionId"]
+    assert sum(len(broker.fetch_all("q", f"p{n}")) for n in range(9)) == 21

@@ -7,6 +7,7 @@
 #include <set>
 
 #include "broker/pipeline/push_encoder.h"
+#include "broker/pipeline/push_merger.h"
 
 namespace queen::broker {
 namespace {
@@ -144,7 +145,14 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
 
   const std::size_t total = push.batches.size();
   decltype(machine::PushOutcome::batches) committed;
-  do {
+  if (is_mergeable(command)) {
+    auto outcome = co_await completion<RequestResult<machine::PushOutcome>>(
+        [&](auto done) { submit_merged(submitter, command, std::move(done)); });
+    if (!outcome) co_return std::move(outcome).error();
+    committed = std::move(outcome->batches);
+  }
+
+  while (committed.size() < total) {
     auto part = take_slice(command, committed.size(), submitter, reader.store());
     machine::Command& slice = part ? *part : command;
     auto result = co_await submitter.run_once(std::move(slice));
@@ -161,7 +169,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
       committed = std::move(outcomes);
     else
       std::ranges::move(outcomes, std::back_inserter(committed));
-  } while (committed.size() < total);
+  }
 
   if (std::ranges::none_of(committed, has_duplicate)) co_return push_response(committed);
   co_return co_await response_with_originals(reader, *submitter.context().threads.readers, committed);

@@ -11,6 +11,7 @@ inline constexpr machine::PushWidth kPushWidthMax{.partitions = 100'000, .queues
 
 // A push to many partitions or queues is committed in slices, one after the other, so that other clients'
 // commands are planned in between. If a slice other than the first fails, the error is `outcome_unknown`.
+// A small push may share a command with others; see push_merger.h.
 // Thread-safe. The arguments are borrowed until the task ends, and `command` is consumed.
 Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const query::Reader& reader,
                                                  machine::Command& command);

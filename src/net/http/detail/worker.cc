@@ -124,7 +124,9 @@ void Worker::run_turn() {
 }
 
 void Worker::run_handlers() {
-  WakeBatch wakes;
+  if (running_.empty()) return;
+
+  WakeBatch wakes({shared_from_this(), &executor()});
   const std::int64_t wake_us = now_us() + kWakeDelayMaxUs;
   for (const auto& connection : running_) {
     connection->process();
@@ -200,12 +202,17 @@ void Worker::post(Message&& message) {
 }
 
 void Worker::drain_mailbox() {
-  {
-    const MutexLock lock(mailbox_.mutex);
-    delivering_.swap(mailbox_.messages);
+  // One message may complete many requests, which then post their responses. Those leave in this turn too.
+  constexpr int kRounds = 2;
+  for (int round = 0; round < kRounds; ++round) {
+    {
+      const MutexLock lock(mailbox_.mutex);
+      delivering_.swap(mailbox_.messages);
+    }
+    if (delivering_.empty()) break;
+    for (Message& message : delivering_) message.deliver();
+    delivering_.clear();
   }
-  for (Message& message : delivering_) message.deliver();
-  delivering_.clear();
   if (delivering_.capacity() > kKeptMessagesMax) delivering_.shrink_to_fit();
 }
 
