@@ -24,14 +24,10 @@ bool ScanQueue::is_full(const std::string& tenant) {
 }
 
 void ScanQueue::post(std::string tenant, http::Responder* client, UniqueFunction<void()> work) {
-  // `end_turn` keeps this object alive.
-  auto run = [this, tenant, scan = std::move(work)](EndTurn end_turn) mutable {
-    const std::int64_t before_us = timers_.clock().thread_cpu_us();
+  post_turn(std::move(tenant), client, [scan = std::move(work)](EndTurn end_turn) mutable {
     scan();
-    charge(tenant, timers_.clock().thread_cpu_us() - before_us);
     end_turn();
-  };
-  post_turn(std::move(tenant), client, std::move(run));
+  });
 }
 
 void ScanQueue::charge(const std::string& tenant, std::int64_t cpu_us) {
@@ -72,9 +68,15 @@ void ScanQueue::run_next(std::string tenant, std::shared_ptr<Line> line) {
     const bool others_wait = !line->empty();
     lock.unlock();
     EndTurn end_turn = [self, tenant, line] { self->run_next(tenant, line); };
-    if (!others_wait || !scan.client_gone()) return scan.work(std::move(end_turn));
-    shed_request(*scan.client);
-    end_turn();
+    if (others_wait && scan.client_gone()) {
+      shed_request(*scan.client);
+      return end_turn();
+    }
+
+    Clock& clock = self->timers_.clock();
+    const std::int64_t before_us = clock.thread_cpu_us();
+    scan.work(std::move(end_turn));
+    self->charge(tenant, clock.thread_cpu_us() - before_us);
   });
 }
 

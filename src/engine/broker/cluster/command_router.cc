@@ -30,6 +30,7 @@ void CommandRouter::submit(Pending pending) {
   auto call = std::make_shared<Call>();
   call->command = std::make_shared<machine::Command>(std::move(pending.command));
   call->keep = pending.keep;
+  call->caller_retries = pending.caller_retries;
   call->done = std::move(pending.done);
   call->permit = std::move(pending.permit);
   call->deadline_us = deadline_us != 0 ? deadline_us : context_.clock.mono_us() + kInternalDeadlineUs;
@@ -149,10 +150,15 @@ void CommandRouter::forward(const ForwardedCommand& header, Call& call, NodeId l
 // next tick() or a new leader, because the same node would fail an immediate one too.
 void CommandRouter::on_failed_attempt(Sequence sequence, const RequestError& error) {
   if (error.code != ErrorCode::not_leader && error.code != ErrorCode::retry) return finish(sequence, error);
-  const MutexLock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto found = calls_.find(sequence);
-  if (found != calls_.end() && found->second->state != Call::State::decided)
-    found->second->state = Call::State::waiting;
+  if (found == calls_.end() || found->second->state == Call::State::decided) return;
+
+  if (error.code == ErrorCode::retry && found->second->caller_retries) {
+    lock.unlock();
+    return finish(sequence, error);
+  }
+  found->second->state = Call::State::waiting;
 }
 
 void CommandRouter::on_error(const ForwardError& message) {

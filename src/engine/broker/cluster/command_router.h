@@ -84,6 +84,7 @@ class CommandRouter {
     std::uint64_t arrival = 0;  // the sequence number that it had before its first attempt
     std::shared_ptr<machine::Command> command;
     machine::Command* keep = nullptr;
+    bool caller_retries = false;
     Callback<machine::Outcome> done;
     Admission::Permit permit;
     std::int64_t deadline_us = 0;

@@ -45,14 +45,22 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
   return batches.first(std::max<std::size_t>(count, 1));
 }
 
+}  // namespace
+
+std::span<machine::PushBatch> next_slice(const ReplicaContext& context, std::string_view tenant,
+                                         std::span<machine::PushBatch> batches) {
+  const Bounds& bounds = context.settings.bounds;
+  return limit_fan_out(context.store, tenant, first_slice(batches, bounds), bounds.push_slice_fan_out);
+}
+
+namespace {
+
 // A push to many partitions is committed as several smaller commands. Given that its first `done` batches are
 // committed, moves the next ones into a new command. Returns nullopt if the whole push fits in one.
 std::optional<machine::Command> take_slice(machine::Command& command, std::size_t done,
-                                           const Submitter& submitter, const store::SharedStore& store) {
+                                           const Submitter& submitter) {
   auto& push = std::get<machine::PushCommand>(command.body);
-  const Bounds& bounds = submitter.context().settings.bounds;
-  const auto widest = first_slice(std::span(push.batches).subspan(done), bounds);
-  const auto batches = limit_fan_out(store, command.tenant, widest, bounds.push_slice_fan_out);
+  const auto batches = next_slice(submitter.context(), command.tenant, std::span(push.batches).subspan(done));
   if (batches.size() == push.batches.size()) return std::nullopt;
 
   repack_for_entry(batches);
@@ -153,7 +161,7 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
   }
 
   while (committed.size() < total) {
-    auto part = take_slice(command, committed.size(), submitter, reader.store());
+    auto part = take_slice(command, committed.size(), submitter);
     machine::Command& slice = part ? *part : command;
     auto result = co_await submitter.run_once(std::move(slice));
     if (auto failure = failure_of(result)) {

@@ -9,6 +9,10 @@ namespace queen::broker {
 
 inline constexpr machine::PushWidth kPushWidthMax{.partitions = 100'000, .queues = 4'096};
 
+// Returns the leading batches that one command may have, at least one.
+std::span<machine::PushBatch> next_slice(const ReplicaContext& context, std::string_view tenant,
+                                         std::span<machine::PushBatch> batches);
+
 // A push to many partitions or queues is committed in slices, one after the other, so that other clients'
 // commands are planned in between. If a slice other than the first fails, the error is `outcome_unknown`.
 // A small push may share a command with others; see push_merger.h.

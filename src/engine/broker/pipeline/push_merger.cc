@@ -9,6 +9,7 @@
 #include "base/invariant.h"
 #include "base/table_hash.h"
 #include "base/time_units.h"
+#include "broker/pipeline/push_flow.h"
 #include "machine/model/numbered_topic.h"
 
 namespace queen::broker {
@@ -57,30 +58,29 @@ Task<void> run_alone(const Submitter& submitter, MergedPush push) {
   push.done(std::move(std::get<machine::PushOutcome>(result->body)));
 }
 
+void run_each_alone(const Submitter& submitter, std::vector<MergedPush> pushes) {
+  for (MergedPush& push : pushes) start(run_alone(submitter, std::move(push)));
+}
+
+// The pushes keep their batches, whose bytes the merged command shares.
 Task<void> run_together(const Submitter& submitter, std::vector<MergedPush> pushes) {
   machine::Command& first = *pushes.front().command;
   machine::PushCommand body{.batches = {}, .batch_bytes_max = push_in(first).batch_bytes_max};
   body.batches.reserve(pushes.size());
-  for (const MergedPush& push : pushes) body.batches.push_back(std::move(push_in(*push.command).batches[0]));
+  for (const MergedPush& push : pushes) body.batches.push_back(push_in(*push.command).batches[0]);
+  if (next_slice(submitter.context(), first.tenant, body.batches).size() < pushes.size())
+    co_return run_each_alone(submitter, std::move(pushes));
 
-  machine::Command merged{first.tenant, submitter.new_request_id(), std::move(body), first.deadline_mono_us};
   const std::shared_ptr<Executor> home = WakeBatch::home();
-  auto result = co_await submitter.run(merged);
+  machine::Command merged{first.tenant, submitter.new_request_id(), std::move(body), first.deadline_mono_us};
+  auto result = co_await submitter.try_once(std::move(merged));
 
   // What the requests have in memory is in the caches of their own thread's core.
   if (home) co_await resume_on(*home);
+  if (result ? !result->ok() : result.error().code == ErrorCode::retry)
+    co_return run_each_alone(submitter, std::move(pushes));
   if (!result) {
     for (MergedPush& push : pushes) push.done(result.error());
-    co_return;
-  }
-
-  if (!result->ok()) {
-    auto& batches = push_in(merged).batches;
-    INVARIANT(batches.size() == pushes.size(), "a rejected command has not come back");
-    for (std::size_t i = 0; i < pushes.size(); ++i) {
-      push_in(*pushes[i].command).batches[0] = std::move(batches[i]);
-      start(run_alone(submitter, std::move(pushes[i])));
-    }
     co_return;
   }
 
@@ -102,7 +102,7 @@ std::vector<PushGroup>& open_groups() {
 void submit_open_groups() {
   for (PushGroup& group : std::exchange(open_groups(), {})) {
     if (group.pushes.size() == 1)
-      start(run_alone(*group.submitter, std::move(group.pushes.front())));
+      run_each_alone(*group.submitter, std::move(group.pushes));
     else
       start(run_together(*group.submitter, std::move(group.pushes)));
   }

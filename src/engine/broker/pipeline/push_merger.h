@@ -6,8 +6,9 @@
 // - Grants, quotas and input were checked for each request before it came here.
 // - A merged command has one batch of each push, and no two for the same partition. The planner treats each
 //   batch by itself, and reports an outcome for each.
-// - If the planner rejects the command, as when one queue is full, it has changed nothing. Each push is then
-//   submitted alone, so only the one at fault fails.
+// - If the planner rejects the command, as when one queue is full, it has changed nothing. Nor has it after
+//   `retry`, as when the ids of one partition cannot be looked up. Each push is then submitted alone, so only
+//   the one at fault fails.
 // - Any other error is about the node or the log, and would have befallen each.
 // - The command is submitted when the thread's WakeBatch ends. The planner would not have been woken earlier.
 #pragma once

@@ -35,6 +35,12 @@ class Submitter {
     return completion<RequestResult<machine::Outcome>>(
         [this, &command](auto done) { send_({std::move(command), std::move(done)}); });
   }
+  // Like run_once(), for a caller that has something better to do after `retry` than to send the same again.
+  auto try_once(machine::Command&& command) const {
+    return completion<RequestResult<machine::Outcome>>([this, &command](auto done) {
+      send_({.command = std::move(command), .done = std::move(done), .caller_retries = true});
+    });
+  }
   // Ends once reads on this node include every write that was acknowledged before this call. A deadline of 0
   // means no deadline.
   Task<RequestResult<void>> barrier(std::int64_t deadline_mono_us = 0) const;

@@ -23,6 +23,8 @@ struct Pending {
   bool retried = false;  // the command has already been retried once because the disk was full
   Admission::Permit permit{};
   std::uint64_t bytes = 0;  // the command's estimated size; set by CommandQueue
+  // The error `retry` from a leader goes to the caller. Otherwise a follower sends the command again.
+  bool caller_retries = false;
 };
 
 // Completes `pending` with an error.

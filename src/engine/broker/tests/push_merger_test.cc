@@ -90,6 +90,15 @@ TEST_F(PushMergerTest, OneBadPushFailsAlone) {
   EXPECT_THAT(results_, ElementsAre("1", "full", "2"));
 }
 
+TEST_F(PushMergerTest, AFailedLookupOfIdsFailsNoOtherPush) {
+  push_in_one_turn({"1", "2"});
+  std::exchange(submitted_, {}).at(0).done(RequestError{ErrorCode::retry, "the index is being built"});
+  EXPECT_THAT(in_flight(), ElementsAre(Partitions{"1"}, Partitions{"2"}));
+
+  plan();
+  EXPECT_THAT(results_, ElementsAre("1", "2"));
+}
+
 TEST_F(PushMergerTest, AnUnknownOutcomeIsReportedToAllAndNothingIsRepeated) {
   push_in_one_turn({"1", "2"});
   std::exchange(submitted_, {}).at(0).done(RequestError{ErrorCode::outcome_unknown, "unknown"});
