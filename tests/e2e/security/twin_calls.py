@@ -17,6 +17,12 @@ VOLATILE = re.compile(
 IDS_AND_TIMES = re.compile(r"\w{8}(-\w{4}){3}-\w{12}|\d{4}-\d\d-\d\dT[\d:.]+|\be:\w+:|(?<=[iI]d \\\")\d+")
 
 
+def is_volatile(name: str, fields: dict) -> bool:
+    """A table's files have random ids and times in microseconds, so their compressed sizes may differ by a byte."""
+    is_size_of_files = name == "bytesWritten" or (name == "bytes" and ("snapshots" in fields or "objects" in fields))
+    return is_size_of_files or bool(VOLATILE.fullmatch(name))
+
+
 class Reply(typing.NamedTuple):
     status: int
     text: str
@@ -31,7 +37,7 @@ class Reply(typing.NamedTuple):
             text = json.loads(
                 text,
                 object_hook=lambda fields: {
-                    name: value is None if VOLATILE.fullmatch(name) else value for name, value in fields.items()
+                    name: value is None if is_volatile(name, fields) else value for name, value in fields.items()
                 },
             )
         return self.status, text
