@@ -203,6 +203,13 @@ class Scrubber {
   }
 
  private:
+  // Bytes of g_window that equal those of `secret` from `index` on.
+  struct Run {
+    std::size_t offset = 0, length = 0;
+    const Secret* secret = nullptr;
+    std::size_t index = 0;
+  };
+
   // `window` is g_window, which has been read from the address `base`.
   void search(std::uint64_t base, std::string_view window, std::size_t probes_end) {
     for (std::size_t offset = 0; offset < probes_end && offset + kProbeBytes <= window.size();
@@ -216,7 +223,7 @@ class Scrubber {
   // at `first`, if one is long enough.
   void scrub_around(std::uint64_t base, std::string_view window, std::size_t offset,
                     ProbeIndex::Place first) {
-    std::size_t longest_start = 0, longest_length = 0;
+    Run longest;
     for (ProbeIndex::Place place = first; place != 0; place = g_index.next(place)) {
       const Secret& secret = ProbeIndex::secret_of(place);
       const std::size_t index = ProbeIndex::index_of(place);
@@ -225,19 +232,24 @@ class Scrubber {
 
       const std::size_t before = common_suffix(window.substr(0, offset), secret, index);
       const std::size_t length = before + after;
-      if (length < std::min(kRunBytesMin, secret.size) || length <= longest_length) continue;
-      longest_start = offset - before;
-      longest_length = length;
+      if (length < std::min(kRunBytesMin, secret.size) || length <= longest.length) continue;
+      longest = {.offset = offset - before, .length = length, .secret = &secret, .index = index - before};
     }
 
-    if (longest_length > 0) overwrite(base, longest_start, longest_length);
+    if (longest.length > 0) overwrite(base, longest);
   }
 
-  void overwrite(std::uint64_t base, std::size_t offset, std::size_t length) {
-    char blank[kSecretBytesMax];
-    std::memset(blank, 'x', sizeof blank);
-    std::memset(g_window + offset, 'x', length);
-    if (::pwrite(memory_, blank, length, static_cast<off_t>(base + offset)) > 0) ++found_;
+  // The run may have been in this thread's unused stack, where this very call now keeps its return address.
+  // So it is read again from here. If it has changed, it counts as found, and the next pass takes what is
+  // left.
+  void overwrite(std::uint64_t base, const Run& run) {
+    char* const copy = g_window + run.offset;
+    const auto address = static_cast<off_t>(base + run.offset);
+    if (::pread(memory_, copy, run.length, address) <= 0) return;
+
+    const bool is_intact = common_prefix({copy, run.length}, *run.secret, run.index) == run.length;
+    std::memset(copy, 'x', run.length);
+    if (!is_intact || ::pwrite(memory_, copy, run.length, address) > 0) ++found_;
   }
 
   int memory_;
