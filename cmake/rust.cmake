@@ -15,7 +15,7 @@ function(queen_add_rust_library name directory)
     list(APPEND environment CARGO_HOME=${QUEEN_CARGO_HOME})
   endif()
   if(QUEEN_CARGO_TARGET)
-    list(APPEND environment CARGO_BUILD_TARGET=${QUEEN_CARGO_TARGET})
+    list(APPEND environment CARGO_BUILD_TARGET=${QUEEN_CARGO_TARGET} TARGET_CC=${CMAKE_C_COMPILER} TARGET_AR=${CMAKE_AR})
   endif()
   cmake_path(APPEND QUEEN_CARGO_TARGET_DIR ${QUEEN_CARGO_TARGET} ${QUEEN_CARGO_PROFILE} OUTPUT_VARIABLE built)
 

@@ -32,6 +32,7 @@ queen_add_module(lake
   parquet/group_splice.cc
   parquet/headers.cc
   parquet/leaf_gather.cc
+  parquet/page_encodings.cc
   parquet/plain_reader.cc
   parquet/plain_writer.cc
   parquet/reader.cc
@@ -64,6 +65,7 @@ if(BUILD_TESTING)
     tests/message_columns_test.cc
     tests/omitted_keys_test.cc
     tests/open_decimals_test.cc
+    tests/page_encodings_test.cc
     tests/parquet_writer_test.cc
     tests/plain_file_test.cc
     tests/record_reader_test.cc

@@ -24,16 +24,23 @@ namespace queen::lake {
 
 struct LeafCell;
 
-// Rows are sorted by keys of bytes. Most are one integer, which is far cheaper to encode as such. So a key is
-// in one of two hidden columns, and the other is NULL.
+// Rows are sorted by keys of bytes. Most are one integer or one UUID, which are far cheaper to encode as
+// integers. So a key is in hidden columns: in `bytes`, in `integer`, or in `integer` and `uuid_end`.
 struct KeyColumns {
-  int bytes = 0, integer = 0;  // their ids
+  int bytes = 0, integer = 0, uuid_end = 0;  // their ids
 };
-// Such a key is this byte, and then the integer: big-endian, with the sign bit inverted.
-inline constexpr char kIntegerKeyTag = 0x20;
-using IntegerKey = std::array<char, 1 + sizeof(std::int64_t)>;
-IntegerKey key_of_integer(std::int64_t integer);
-std::optional<std::int64_t> integer_of_key(BytesView key);
+
+// Such a key is a tag, and then its integers: big-endian, with the sign bit inverted.
+inline constexpr char kIntegerKeyTag = 0x20, kUuidKeyTag = 0x41;
+struct KeyIntegers {
+  std::int64_t integer = 0;
+  std::optional<std::int64_t> uuid_end = {};
+
+  static std::optional<KeyIntegers> of(BytesView key);
+  using Storage = std::array<char, 1 + 2 * sizeof(std::int64_t)>;
+  // The result borrows from `storage`.
+  BytesView key(Storage& storage) const;
+};
 
 struct PlainSchema {
   std::vector<Column> columns;  // with their field ids

@@ -10,7 +10,7 @@
 #include "iceberg/manifest.h"
 #include "iceberg/manifest_list.h"
 #include "json/pointer.h"
-#include "s3/digests.h"
+#include "latest_format/content_hash.h"
 
 namespace queen::lake_tools {
 namespace {
@@ -148,7 +148,7 @@ Result<std::optional<Bytes>> LatestObjects::read(const std::string& name, std::u
     add_fault(name, "not found in the bucket");
     faults_.back().may_be_outdated = true;
   } else if (name.starts_with("metadata/") ? iceberg::matches_name(key_of(name), **content)
-                                           : latest::has_hash(name, s3::sha256_hex(**content))) {
+                                           : latest::has_hash(name, latest::ContentHash::hex_of(**content))) {
     return content;
   } else {
     add_fault(name, "the content does not have the hash in its name");

@@ -1,7 +1,7 @@
 #include "latest/workspace.h"
 
 #include "base/async/give_way.h"
-#include "s3/digests.h"
+#include "latest_format/content_hash.h"
 #include "sink_runtime/bucket/bucket_calls.h"
 #include "sink_runtime/context/on_builder.h"
 
@@ -103,7 +103,7 @@ Task<Outcome<void>> Workspace::reserve_memory(std::uint64_t bytes) {
 }
 
 Task<Outcome<std::string>> Workspace::hash_of(BytesView content) {
-  s3::Sha256Stream hash;
+  ContentHash hash;
   const Outcome<void> hashed = co_await run([&](std::uint64_t bytes) -> Result<bool> {
     const BytesView piece = content.substr(0, 4 * bytes);
     hash.update(piece);
@@ -111,7 +111,7 @@ Task<Outcome<std::string>> Workspace::hash_of(BytesView content) {
     return content.empty();
   });
   if (!hashed) co_return std::unexpected(hashed.error());
-  co_return hash.finish_hex();
+  co_return hash.hex();
 }
 
 Task<Outcome<Bytes>> Workspace::download(std::string name) {

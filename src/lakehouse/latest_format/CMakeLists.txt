@@ -1,6 +1,7 @@
 queen_add_module(latest_format
   change.cc
   change_reader.cc
+  content_hash.cc
   documents.cc
   row_decoder.cc
   row_encoder.cc
@@ -10,7 +11,7 @@ queen_add_module(latest_format
   sorted_changes.cc)
 target_link_libraries(queen_latest_format
   PUBLIC queen_sink_format queen_machine
-  PRIVATE queen_crypto zstd::libzstd)
+  PRIVATE queen_crypto queen_rust zstd::libzstd)
 # As in lake/.
 target_compile_options(queen_latest_format PRIVATE $<$<CXX_COMPILER_ID:GNU>:-fno-tree-slp-vectorize>)
 

@@ -122,16 +122,15 @@ std::string folder_key(const sink::LakePath& path) {
   return sink::queue_prefixes(path).back() + "latest";
 }
 
-std::string object_name(ObjectKind kind, std::uint64_t stamp, std::string_view sha256) {
+std::string object_name(ObjectKind kind, std::uint64_t stamp, std::string_view hash) {
   const auto [folder, extension] = kind == ObjectKind::rows    ? std::pair("rows", "parquet")
                                    : kind == ObjectKind::state ? std::pair("states", "json")
                                                                : std::pair("runs", "zst");
-  return fmt::format("{}/{:0{}}-{}.{}", folder, stamp, kStampDigits, sha256.substr(0, kHashDigits),
-                     extension);
+  return fmt::format("{}/{:0{}}-{}.{}", folder, stamp, kStampDigits, hash.substr(0, kHashDigits), extension);
 }
 
-bool has_hash(std::string_view name, std::string_view sha256) {
-  return name.contains(fmt::format("-{}.", sha256.substr(0, kHashDigits)));
+bool has_hash(std::string_view name, std::string_view hash) {
+  return name.contains(fmt::format("-{}.", hash.substr(0, kHashDigits)));
 }
 
 std::optional<std::uint64_t> stamp_of(std::string_view name) {

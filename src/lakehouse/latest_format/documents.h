@@ -252,9 +252,9 @@ std::string pointer_key(std::string_view sink, std::string_view queue);
 std::string folder_key(const sink::LakePath& path);
 inline constexpr std::string_view kSignedPointerName = "pointer.json";
 enum class ObjectKind : std::uint8_t { rows, state, run };
-// `sha256` is that of the content, in hex.
-std::string object_name(ObjectKind kind, std::uint64_t stamp, std::string_view sha256);
-bool has_hash(std::string_view name, std::string_view sha256);
+// `hash` is the ContentHash, in hex.
+std::string object_name(ObjectKind kind, std::uint64_t stamp, std::string_view hash);
+bool has_hash(std::string_view name, std::string_view hash);
 // Returns the stamp in the name of an object or of an Iceberg file, or nullopt for any other name.
 std::optional<std::uint64_t> stamp_of(std::string_view name);
 

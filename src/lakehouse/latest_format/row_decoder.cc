@@ -88,12 +88,12 @@ Result<RowDecoder> RowDecoder::open(const RowLayout& layout, BytesView file, Par
     columns.assign(layout.typed().begin(), layout.typed().end());
 
   const std::vector<Column> others =
-      part == Part::keys ? layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId})
+      part == Part::keys ? layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kUuidEndFieldId})
       : part == Part::labels
-          ? layout.columns_with(
-                {kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId, kGenFieldId, kKeyFieldId})
-          : layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kPartitionFieldId, kTsFieldId,
-                                 kGenFieldId, kSchemaFieldId, kFieldsFieldId, kOffsetFieldId,
+          ? layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kUuidEndFieldId, kPartitionFieldId,
+                                 kTsFieldId, kGenFieldId, kKeyFieldId})
+          : layout.columns_with({kRowKeyFieldId, kIntegerKeyFieldId, kUuidEndFieldId, kPartitionFieldId,
+                                 kTsFieldId, kGenFieldId, kSchemaFieldId, kFieldsFieldId, kOffsetFieldId,
                                  kTransactionIdFieldId, kPayloadFieldId, kKeyFieldId, kValueFieldId,
                                  kTimestampFieldId, kHeadersFieldId, kDecodedKeyFieldId});
   columns.insert(columns.end(), others.begin(), others.end());
@@ -109,13 +109,15 @@ Result<Change> RowDecoder::read(std::uint64_t index) {
   if (const Status read = reader_->read(index, row_); !read) return read.error();
 
   Change change;
+  lake::KeyIntegers key;
   std::optional<BytesView> partition;
   for (const lake::LeafCell& cell : row_) {
     if (lake::is_null(cell.value)) continue;
     const int id = leaf_ids_[cell.leaf];
     if (id == kRowKeyFieldId) change.key = bytes_in(cell.value);
-    if (id == kIntegerKeyFieldId)
-      change.key = BytesView(integer_key_ = lake::key_of_integer(number_in(cell.value)));
+    if (id == kIntegerKeyFieldId) key.integer = number_in(cell.value);
+    if (id == kUuidEndFieldId) key.uuid_end = number_in(cell.value);
+    if (id == kIntegerKeyFieldId || id == kUuidEndFieldId) change.key = key.key(key_storage_);
     if (id == lake::kPartitionFieldId) partition = bytes_in(cell.value);
     if (id == lake::kKeyFieldId) change.message_key = bytes_in(cell.value);
     if (id == lake::kTsFieldId) change.ts = number_in(cell.value);

@@ -55,9 +55,10 @@ const std::vector<lake::LeafCell>& RowEncoder::encode(const Change& change) {
     add(are_cells_enough ? std::nullopt : std::optional(change.fields));
   }
 
-  const auto integer = lake::integer_of_key(change.key);
-  add(integer ? std::nullopt : std::optional(change.key));
-  add(integer);
+  const auto integers = lake::KeyIntegers::of(change.key);
+  add(integers ? std::nullopt : std::optional(change.key));
+  add(integers ? std::optional(integers->integer) : std::nullopt);
+  add(integers ? integers->uuid_end : std::nullopt);
   return row_;
 }
 

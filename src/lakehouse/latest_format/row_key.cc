@@ -13,7 +13,7 @@ namespace queen::latest {
 namespace {
 
 constexpr char kNullTag = 0x10, kFalseTag = 0x11, kTrueTag = 0x12, kIntegerTag = lake::kIntegerKeyTag,
-               kNumberTag = 0x30, kTextTag = 0x40, kUuidTag = 0x41, kNestedTag = 0x50;
+               kNumberTag = 0x30, kTextTag = 0x40, kUuidTag = lake::kUuidKeyTag, kNestedTag = 0x50;
 
 constexpr std::size_t kTextBytesMax = 96, kKeptTextBytes = 64, kDigestDigits = 40;
 static_assert(kKeptTextBytes + kDigestDigits > kTextBytesMax, "a shortened text would equal a whole one");
@@ -67,7 +67,8 @@ void append_number_part(Bytes& key, const JsonValue& value) {
     if (!integer) return append_text_part(key, kNumberTag, text);
   }
 
-  key += BytesView(lake::key_of_integer(*integer));
+  lake::KeyIntegers::Storage storage;
+  key += lake::KeyIntegers{.integer = *integer}.key(storage);
 }
 
 // Appends the parts of all scalars in the scanner's next value, with its brackets.
@@ -128,7 +129,8 @@ BytesView text_of_key(BytesView key, Bytes& storage) {
   const BytesView value = key.substr(1);
   storage.clear();
 
-  if (const auto integer = lake::integer_of_key(key)) storage = std::to_string(*integer);
+  if (const auto integers = lake::KeyIntegers::of(key); integers && !integers->uuid_end)
+    storage = std::to_string(integers->integer);
   if (key.front() == kUuidTag && value.size() == sizeof(Uuid)) {
     Uuid uuid;
     std::ranges::copy(value, uuid.bytes.begin());

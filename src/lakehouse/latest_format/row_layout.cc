@@ -86,7 +86,7 @@ std::vector<Column> message_columns() {
 // A refresh encodes only the row groups that it touches. But a query pays for each group, and for each of its
 // leaves in the footer, so a wide file has fewer.
 std::uint64_t group_rows_of(std::span<const Column> columns, std::uint64_t file_rows) {
-  constexpr std::uint64_t kGroupsMin = 2, kGroupsMax = 8, kUsualChunks = 200;
+  constexpr std::uint64_t kGroupsMin = 2, kGroupsMax = 4, kUsualChunks = 200;
   const auto groups =
       std::clamp<std::uint64_t>(kUsualChunks / lake::count_leaves(columns), kGroupsMin, kGroupsMax);
   return (file_rows + groups - 1) / groups;
@@ -141,8 +141,10 @@ Result<RowLayout> RowLayout::of(const Shape& shape, lake::Codec codec, std::uint
   }
   columns.push_back(plain_column("_queen_key", binary, kRowKeyFieldId));
   columns.push_back(plain_column("_queen_integer_key", int64, kIntegerKeyFieldId));
+  columns.push_back(plain_column("_queen_uuid_end", int64, kUuidEndFieldId));
 
-  layout.schema_.sorted_by = {.bytes = kRowKeyFieldId, .integer = kIntegerKeyFieldId};
+  layout.schema_.sorted_by = {
+      .bytes = kRowKeyFieldId, .integer = kIntegerKeyFieldId, .uuid_end = kUuidEndFieldId};
   layout.schema_.codec = codec;
   layout.schema_.group_rows = group_rows_of(columns, file_rows);
   return layout;

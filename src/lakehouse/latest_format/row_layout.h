@@ -21,7 +21,7 @@
 namespace queen::latest {
 
 inline constexpr int kRowKeyFieldId = 90, kGenFieldId = 91, kSchemaFieldId = 92, kFieldsFieldId = 93;
-inline constexpr int kIntegerKeyFieldId = 94;
+inline constexpr int kIntegerKeyFieldId = 94, kUuidEndFieldId = 95;
 inline constexpr int kFirstSourceFieldId = 1000;
 
 // Immutable.
@@ -100,7 +100,7 @@ class RowDecoder {
   std::vector<lake::LeafCell> row_;
   // What the change borrows from, besides the cells.
   Bytes text_, key_text_;
-  lake::IntegerKey integer_key_ = {};
+  lake::KeyIntegers::Storage key_storage_ = {};
 };
 
 // Returns the type of a source's column, without a name and an id. An open decimal is `decimal(1,0)`.

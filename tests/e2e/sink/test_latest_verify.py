@@ -1,13 +1,13 @@
 """What `queenctl lake verify` finds in a latest table, and what it must not."""
 
 import concurrent.futures
-import hashlib
 import json
 import pathlib
 import shutil
 import threading
 
 import pytest
+from blake3 import blake3
 
 from erasures import erase, wait_erasure
 from lake import iso
@@ -49,7 +49,7 @@ class StoppedLake:
     def add_state(self, state: dict) -> None:
         """Stores a newer state, under the hash of its content."""
         stamp, text = int(self.newest("states/*").name.split("-")[0]) + 1, json.dumps(state)
-        (self.folder / f"states/{stamp:016}-{hashlib.sha256(text.encode()).hexdigest()[:32]}.json").write_text(text)
+        (self.folder / f"states/{stamp:016}-{blake3(text.encode()).hexdigest()[:32]}.json").write_text(text)
 
     def findings(self, *options: str) -> list[tuple[str, str]]:
         report = self.table.verify(*options)

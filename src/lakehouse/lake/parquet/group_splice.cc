@@ -129,11 +129,17 @@ class TypedLeafSplice final : public LeafSplice {
 
 }  // namespace
 
-GroupSplice::GroupSplice(const PlainFormat& format, GroupReaders inputs, std::vector<RowRun> runs)
-    : output_(format),
-      group_(*output_.file->AppendRowGroup()),
+GroupSplice::GroupSplice(const PlainFormat& format, GroupReaders inputs, std::vector<RowRun> runs,
+                         std::shared_ptr<BytesStream> stream, parquet::RowGroupMetaDataBuilder& entry)
+    : properties_(*format.properties),
+      stream_(std::move(stream)),
+      entry_(entry),
       inputs_(std::move(inputs)),
-      runs_(std::move(runs)) {}
+      runs_(std::move(runs)) {
+  std::uint64_t rows = 0;
+  for (const RowRun& run : runs_) rows += run.rows;
+  entry_.set_num_rows(static_cast<std::int64_t>(rows));
+}
 
 GroupSplice::~GroupSplice() = default;
 
@@ -141,20 +147,32 @@ std::uint64_t GroupSplice::step() {
   return leaf_ ? copy_some_rows() : begin_leaf();
 }
 
-std::shared_ptr<arrow::Buffer> GroupSplice::finish() const {
+void GroupSplice::finish() {
   INVARIANT(is_done(), "leaf {} is still to be copied", next_leaf_);
-  return output_.finish();
+  entry_.Finish(uncompressed_bytes_);
 }
 
 std::uint64_t GroupSplice::begin_leaf() {
+  constexpr std::int16_t kNoOrdinal = -1;  // only encryption needs them
   const int leaf = next_leaf_++;
-  parquet::ColumnWriter& writer = *group_.NextColumn();
-  if (gather_.write(leaf, writer))
-    return sizeof(std::int64_t) * static_cast<std::uint64_t>(writer.rows_written());
+  parquet::ColumnChunkMetaDataBuilder& chunk = *entry_.NextColumnChunk();
+  const auto& path = chunk.descr()->path();
+  const auto level = properties_.codec_options(path);
+  auto pages = parquet::PageWriter::Open(
+      stream_, properties_.compression(path), &chunk, kNoOrdinal, kNoOrdinal, properties_.memory_pool(),
+      /*buffered_row_group=*/false, /*header_encryptor=*/nullptr, /*data_encryptor=*/nullptr,
+      /*page_write_checksum_enabled=*/false, /*column_index_builder=*/nullptr,
+      /*offset_index_builder=*/nullptr, level ? *level : parquet::CodecOptions());
+
+  if (const auto bytes = gather_.write(leaf, {.properties = properties_, .entry = chunk, .pages = *pages})) {
+    uncompressed_bytes_ += *bytes;
+    return sizeof(std::int64_t) * static_cast<std::uint64_t>(entry_.num_rows());
+  }
 
   ColumnReaders readers;
   for (const auto& input : inputs_) readers.push_back(input->Column(leaf));
-  leaf_ = make_leaf<TypedLeafSplice, LeafSplice>(*writer.descr(), readers, writer);
+  writer_ = parquet::ColumnWriter::Make(&chunk, std::move(pages), &properties_);
+  leaf_ = make_leaf<TypedLeafSplice, LeafSplice>(*chunk.descr(), readers, *writer_);
   run_ = 0;
   return 0;
 }
@@ -164,6 +182,7 @@ std::uint64_t GroupSplice::copy_some_rows() {
   constexpr std::uint64_t kRowsMax = 1024;
   if (run_ == runs_.size()) {
     std::exchange(leaf_, nullptr)->flush();
+    uncompressed_bytes_ += std::exchange(writer_, nullptr)->Close();
     return 0;
   }
 

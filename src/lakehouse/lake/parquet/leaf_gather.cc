@@ -1,251 +1,303 @@
 #include "lake/parquet/leaf_gather.h"
 
-#include <arrow/array.h>
-#include <arrow/array/builder_binary.h>
-#include <arrow/array/builder_primitive.h>
-#include <arrow/memory_pool.h>
+#include <parquet/column_page.h>
+#include <parquet/statistics.h>
 
 #include <algorithm>
+#include <bit>
 #include <boost/unordered/unordered_flat_map.hpp>
 #include <functional>
-#include <numeric>
-#include <ranges>
 
 #include "base/async/give_way.h"
+#include "lake/parquet/page_encodings.h"
 #include "lake/typed/pointer_set.h"
 
 namespace queen::lake {
 namespace {
 
-// One cell for each row. The value of a NULL means nothing.
+// A definition level for each row, and the values of those that are not NULL.
 template <class Value>
 struct FlatCells {
-  explicit FlatCells(std::size_t capacity) {
-    definitions.reserve(capacity);
-    values.reserve(capacity);
+  std::vector<std::int16_t> definitions;
+  std::vector<Value> values;
+
+  // `read(count, definitions, repetitions, values, present)` works like libparquet's ReadBatch().
+  template <class Read>
+  static FlatCells read_from(std::size_t rows, const Read& read) {
+    FlatCells cells{.definitions = std::vector<std::int16_t>(rows), .values = std::vector<Value>(rows)};
+    std::vector<std::int16_t> repetitions(kPlainBatchCells);
+    std::size_t values = 0;
+
+    for (std::size_t row = 0; row < rows; give_way()) {
+      std::int64_t present = 0;
+      const auto wanted = static_cast<std::int64_t>(std::min(rows - row, kPlainBatchCells));
+      const std::int64_t count =
+          read(wanted, &cells.definitions[row], repetitions.data(), &cells.values[values], &present);
+      if (count == 0) throw parquet::ParquetException("a column ends early");
+      row += static_cast<std::size_t>(count);
+      values += static_cast<std::size_t>(present);
+    }
+    cells.values.resize(values);
+    return cells;
   }
 
-  // `read(count, definitions, values, present)` works like libparquet's ReadBatch().
-  template <class Read>
-  void append(std::size_t rows, std::int16_t defined, const Read& read) {
-    std::size_t first = values.size();
-    definitions.resize(first + rows);
-    values.resize(first + rows);
+  bool has_nulls() const { return values.size() < definitions.size(); }
 
-    while (first < values.size()) {
-      std::int64_t present = 0;
-      const auto wanted = static_cast<std::int64_t>(std::min(values.size() - first, kPlainBatchCells));
-      const auto cells =
-          static_cast<std::size_t>(read(wanted, &definitions[first], &values[first], &present));
-      if (cells == 0) throw parquet::ParquetException("a column ends early");
+  std::size_t count_values(std::size_t first, std::size_t rows, std::int16_t defined) const {
+    if (!has_nulls()) return rows;
+    if (values.empty()) return 0;
+    return static_cast<std::size_t>(std::ranges::count(std::span(definitions).subspan(first, rows), defined));
+  }
+};
 
-      // The values move back to their rows, until no NULL is left before them.
-      std::size_t from = first + static_cast<std::size_t>(present);
-      for (std::size_t row = first + cells; from > first && from < row;)
-        if (definitions[--row] == defined) values[row] = values[--from];
-      first += cells;
-      give_way();
+template <class Value>
+FlatCells<Value> pick(const std::vector<FlatCells<Value>>& inputs, std::span<const RowRun> runs,
+                      std::int16_t defined) {
+  std::size_t rows = 0;
+  for (const RowRun& run : runs) rows += run.rows;
+  FlatCells<Value> picked;
+  picked.values.reserve(rows);
+
+  // Most leaves are NULL in every row or in none.
+  const std::int16_t first_level = inputs.front().definitions.front();
+  const bool are_levels_equal = std::ranges::all_of(inputs, [first_level](const FlatCells<Value>& input) {
+    return std::ranges::count(input.definitions, first_level) == std::ssize(input.definitions);
+  });
+  picked.definitions.assign(rows, first_level);
+  if (are_levels_equal && first_level != defined) return picked;
+
+  struct Position {
+    std::size_t row = 0, value = 0;
+  };
+  std::vector<Position> positions(inputs.size());
+  auto level = picked.definitions.begin();
+  for (const RowRun& run : runs) {
+    const FlatCells<Value>& input = inputs[run.input];
+    Position& at = positions[run.input];
+    const std::size_t first = at.value + input.count_values(at.row, run.first - at.row, defined);
+    const std::size_t count = input.count_values(run.first, run.rows, defined);
+    at = {.row = run.first + run.rows, .value = first + count};
+
+    picked.values.append_range(std::span(input.values).subspan(first, count));
+    if (!are_levels_equal)
+      level = std::ranges::copy(std::span(input.definitions).subspan(run.first, run.rows), level).out;
+  }
+  return picked;
+}
+
+// Numbers values in the order of their first use.
+template <class Value>
+class NewDictionary {
+ public:
+  explicit NewDictionary(const parquet::ColumnDescriptor& column) : column_(column) {}
+
+  // Adds an old dictionary, which must outlive this one. Returns the old index of its first value.
+  std::int32_t add_old(std::span<const Value> values) {
+    const auto first = static_cast<std::int32_t>(old_values_.size());
+    old_values_.append_range(values);
+    new_indexes_.resize(old_values_.size(), kUnused);
+    return first;
+  }
+
+  // No dictionary may be added afterwards.
+  void renumber(std::span<std::int32_t> indexes) {
+    for (std::int32_t& index : indexes) {
+      const auto old_index = static_cast<std::size_t>(index);
+      std::int32_t& new_index = new_indexes_.at(old_index);
+      if (new_index == kUnused) new_index = index_of(old_values_[old_index]);
+      index = new_index;
     }
   }
 
-  std::vector<std::int16_t> definitions;
-  std::vector<Value> values;
-};
-
-// Numbers strings in the order of their first use.
-class NewDictionary {
- public:
-  // Adds an old dictionary, which must outlive this one. Returns the old index of its first string.
-  std::size_t add_old(std::span<const parquet::ByteArray> strings) {
-    old_strings_.append_range(strings);
-    new_indexes_.resize(old_strings_.size(), kUnused);
-    return old_strings_.size() - strings.size();
-  }
-
-  std::int32_t use(std::size_t old_index) {
-    std::int32_t& index = new_indexes_.at(old_index);
-    if (index != kUnused) return index;
-
-    const BytesView string(old_strings_[old_index]);
-    const auto [known, is_new] = index_by_string_.try_emplace(string, strings_.length());
-    if (is_new) PARQUET_THROW_NOT_OK(strings_.Append(string));
-    return index = known->second;
-  }
-
-  // As Parquet stores it, with the length of each string.
-  std::int64_t bytes() const { return strings_.value_data_length() + 4 * strings_.length(); }
-  std::shared_ptr<arrow::Array> finish() { return value_or_throw(strings_.Finish()); }
+  std::span<const Value> values() const { return values_; }
+  BytesView page() const { return page_; }
 
  private:
   static constexpr std::int32_t kUnused = -1;
 
-  std::vector<parquet::ByteArray> old_strings_;
+  std::int32_t index_of(const Value& value) {
+    BytesView bytes(reinterpret_cast<const char*>(&value), sizeof value);
+    if constexpr (kBorrowsBytes<Value>) bytes = bytes_in(value, column_);
+    const auto [known, is_new] = index_by_bytes_.try_emplace(bytes, values_.size());
+    if (!is_new) return known->second;
+
+    values_.push_back(value);
+    if constexpr (std::is_same_v<Value, parquet::ByteArray>) append_le(page_, value.len);
+    page_ += bytes;
+    return known->second;
+  }
+
+  const parquet::ColumnDescriptor& column_;
+  std::vector<Value> old_values_, values_;
   std::vector<std::int32_t> new_indexes_;
-  arrow::BinaryBuilder strings_{arrow::system_memory_pool()};
-  boost::unordered_flat_map<BytesView, std::int32_t, KeyHash> index_by_string_;
+  boost::unordered_flat_map<BytesView, std::int32_t, KeyHash> index_by_bytes_;
+  Bytes page_;  // `values_` in the encoding PLAIN
 };
 
-void write_indexes(const FlatCells<std::int32_t>& cells, NewDictionary& dictionary,
-                   parquet::ColumnWriter& writer) {
-  const auto is_defined = std::bind_front(std::equal_to(), writer.descr()->max_definition_level());
-  std::vector<std::uint8_t> is_present;
-  if (!std::ranges::all_of(cells.definitions, is_defined))
-    is_present.append_range(cells.definitions | std::views::transform(is_defined));
+void append_levels(Bytes& page, std::span<const std::int16_t> levels, std::int16_t highest) {
+  if (highest == 0) return;
+  const std::size_t length_at = page.size();
+  append_le(page, std::uint32_t{0});
+  append_runs(page, levels, std::bit_width(static_cast<unsigned>(highest)));
+  store_le(&page[length_at], static_cast<std::uint32_t>(page.size() - length_at - sizeof(std::uint32_t)));
+}
 
-  arrow::Int32Builder indexes(arrow::system_memory_pool());
-  PARQUET_THROW_NOT_OK(indexes.AppendValues(cells.values.data(), std::ssize(cells.values),
-                                            is_present.empty() ? nullptr : is_present.data()));
-  const arrow::DictionaryArray leaf(arrow::dictionary(arrow::int32(), arrow::binary()),
-                                    value_or_throw(indexes.Finish()), dictionary.finish());
+// Returns the size of the pages before compression. `append_values(page, values)` encodes those of one page.
+template <class Value, class Append>
+std::int64_t write_data_pages(const FlatCells<Value>& cells, parquet::Encoding::type encoding,
+                              const Append& append_values, const ChunkOutput& output) {
+  const parquet::ColumnDescriptor& column = *output.entry.descr();
+  const auto page_rows = static_cast<std::size_t>(
+      std::min<std::int64_t>(output.properties.max_rows_per_page(),
+                             output.properties.data_pagesize() / std::int64_t{sizeof(Value)}));
+  const std::vector<std::int16_t> repetitions(column.max_repetition_level() > 0 ? page_rows : 0);
+  const auto compressed = parquet::AllocateBuffer(output.properties.memory_pool());
 
-  const auto properties = parquet::default_arrow_writer_properties();
-  parquet::ArrowWriteContext context(arrow::system_memory_pool(), properties.get());
-  PARQUET_THROW_NOT_OK(writer.WriteArrow(cells.definitions.data(), nullptr, leaf.length(), leaf, &context,
-                                         writer.descr()->schema_node()->is_optional()));
+  Bytes page;
+  std::int64_t bytes = 0;
+  for (std::size_t row = 0, value = 0; row < cells.definitions.size(); give_way()) {
+    const std::size_t rows = std::min(page_rows, cells.definitions.size() - row);
+    const std::size_t values = cells.count_values(row, rows, column.max_definition_level());
+    page.clear();
+    append_levels(page, std::span(repetitions).first(std::min(rows, repetitions.size())),
+                  column.max_repetition_level());
+    append_levels(page, std::span(cells.definitions).subspan(row, rows), column.max_definition_level());
+    append_values(page, std::span(cells.values).subspan(value, values));
+
+    output.pages.Compress(arrow::Buffer(BytesView(page)), compressed.get());
+    bytes += output.pages.WriteDataPage(parquet::DataPageV1(compressed, static_cast<std::int32_t>(rows),
+                                                            encoding, parquet::Encoding::RLE,
+                                                            parquet::Encoding::RLE, std::ssize(page)));
+    row += rows;
+    value += values;
+  }
+  return bytes;
+}
+
+// `values` has each value of the chunk at least once.
+template <class Type>
+void close_chunk(std::span<const typename Type::c_type> values, std::size_t nulls, bool has_dictionary,
+                 const ChunkOutput& output) {
+  const parquet::ColumnDescriptor& column = *output.entry.descr();
+  if (output.properties.statistics_enabled(column.path()) &&
+      column.sort_order() != parquet::SortOrder::UNKNOWN) {
+    const auto statistics = parquet::MakeStatistics<Type>(&column, output.properties.memory_pool());
+    statistics->Update(values.data(), std::ssize(values), static_cast<std::int64_t>(nulls));
+
+    parquet::EncodedStatistics encoded = statistics->Encode();
+    encoded.ApplyStatSizeLimits(output.properties.max_statistics_size(column.path()));
+    encoded.set_is_signed(column.sort_order() == parquet::SortOrder::SIGNED);
+    output.entry.SetStatistics(encoded);
+  }
+  output.pages.Close(has_dictionary, /*fallback=*/false);
 }
 
 }  // namespace
 
 LeafGather::LeafGather(const GroupReaders& inputs, std::span<const RowRun> runs)
-    : inputs_(inputs), decoded_rows_(inputs.size()) {
+    : inputs_(inputs), runs_(runs), decoded_rows_(inputs.size()) {
   for (const RowRun& run : runs) decoded_rows_[run.input] = run.first + run.rows;
-  std::vector<std::size_t> starts(inputs.size());
-  std::exclusive_scan(decoded_rows_.begin(), decoded_rows_.end(), starts.begin(), std::size_t{0});
-
-  picked_.reserve(all_decoded_rows());
-  for (const RowRun& run : runs)
-    for (std::uint64_t row = run.first; row < run.first + run.rows; ++row)
-      picked_.push_back(static_cast<std::uint32_t>(starts[run.input] + row));
-  repetitions_.resize(std::max(picked_.size(), kPlainBatchCells));
 }
 
-std::size_t LeafGather::all_decoded_rows() const {
-  return std::ranges::fold_left(decoded_rows_, std::size_t{0}, std::plus());
-}
-
-// Most rows have no misfit, and use only one of the columns for their key.
-bool LeafGather::write_nulls(int leaf, parquet::ColumnWriter& writer) {
-  constexpr std::int64_t kNullChunkBytesMax = 1024;
-  const auto is_small = [leaf](const auto& input) {
-    return input->metadata()->ColumnChunk(leaf)->total_uncompressed_size() <= kNullChunkBytesMax;
-  };
-  if (!std::ranges::all_of(inputs_, is_small)) return false;
-
-  LeafBatch<parquet::ByteArrayType> batch;
-  for (const auto& input : inputs_)
-    for (const auto reader = input->Column(leaf); batch.read_from(*reader, kPlainBatchCells);)
-      if (!std::ranges::equal(batch.definitions, std::span(repetitions_).first(batch.definitions.size())))
-        return false;
-
-  static_cast<parquet::ByteArrayWriter&>(writer).WriteBatch(std::ssize(picked_), repetitions_.data(),
-                                                            repetitions_.data(), nullptr);
-  return true;
-}
-
-bool LeafGather::write(int leaf, parquet::ColumnWriter& writer) {
+std::optional<std::int64_t> LeafGather::write(int leaf, const ChunkOutput& output) const {
   const auto has_cell_per_row = [leaf](const auto& input) {
     return input->metadata()->ColumnChunk(leaf)->num_values() == input->metadata()->num_rows();
   };
-  if (!std::ranges::all_of(inputs_, has_cell_per_row)) return false;
+  if (!std::ranges::all_of(inputs_, has_cell_per_row)) return std::nullopt;
 
-  switch (writer.type()) {
-    case parquet::Type::BOOLEAN:
-      write_numbers<parquet::BooleanType>(leaf, writer);
-      return true;
+  const parquet::ColumnDescriptor& column = *output.entry.descr();
+  const bool has_deltas = output.properties.encoding(column.path()) == parquet::Encoding::DELTA_BINARY_PACKED;
+  switch (column.physical_type()) {
     case parquet::Type::INT32:
-      write_numbers<parquet::Int32Type>(leaf, writer);
-      return true;
+      if (has_deltas) return write_deltas<parquet::Int32Type>(leaf, output);
+      return std::nullopt;
     case parquet::Type::INT64:
-      write_numbers<parquet::Int64Type>(leaf, writer);
-      return true;
+      if (has_deltas) return write_deltas<parquet::Int64Type>(leaf, output);
+      return write_indexes<parquet::Int64Type>(leaf, output);
     case parquet::Type::FLOAT:
-      write_numbers<parquet::FloatType>(leaf, writer);
-      return true;
+      return write_indexes<parquet::FloatType>(leaf, output);
     case parquet::Type::DOUBLE:
-      write_numbers<parquet::DoubleType>(leaf, writer);
-      return true;
+      return write_indexes<parquet::DoubleType>(leaf, output);
     case parquet::Type::BYTE_ARRAY:
-      return write_nulls(leaf, writer) || write_strings(leaf, writer);
+      return write_indexes<parquet::ByteArrayType>(leaf, output);
     default:
-      return false;
+      return std::nullopt;
   }
 }
 
 template <class Type>
-void LeafGather::write_numbers(int leaf, parquet::ColumnWriter& writer) {
-  using Stored = LeafBatch<Type>::Stored;
-  const std::int16_t defined = writer.descr()->max_definition_level();
-  FlatCells<Stored> cells(all_decoded_rows());
+std::int64_t LeafGather::write_deltas(int leaf, const ChunkOutput& output) const {
+  using Value = Type::c_type;
+  std::vector<FlatCells<Value>> cells;
   for (std::size_t i = 0; i < inputs_.size(); ++i) {
     const auto reader = std::static_pointer_cast<parquet::TypedColumnReader<Type>>(inputs_[i]->Column(leaf));
-    cells.append(decoded_rows_[i], defined,
-                 [&](auto count, auto* definitions, Stored* values, auto* present) {
-                   return reader->ReadBatch(count, definitions, repetitions_.data(),
-                                            reinterpret_cast<Type::c_type*>(values), present);
-                 });
+    const auto read = [&reader](auto... arguments) { return reader->ReadBatch(arguments...); };
+    cells.push_back(FlatCells<Value>::read_from(decoded_rows_[i], read));
   }
 
-  LeafBatch<Type> batch;
-  for (const auto positions : picked_ | std::views::chunk(kPlainBatchCells)) {
-    batch.definitions.resize(positions.size());
-    batch.repetitions.resize(writer.descr()->max_repetition_level() > 0 ? positions.size() : 0);
-    batch.values.resize(positions.size());
-
-    std::size_t row = 0, present = 0;
-    for (const std::uint32_t position : positions) {
-      batch.definitions[row++] = cells.definitions[position];
-      batch.values[present] = cells.values[position];
-      present += cells.definitions[position] == defined ? 1 : 0;
-    }
-    batch.write_to(writer);
-    give_way();
-  }
+  const FlatCells<Value> picked = pick(cells, runs_, output.entry.descr()->max_definition_level());
+  const auto append = [](Bytes& page, std::span<const Value> values) { append_deltas(page, values); };
+  const std::int64_t bytes = write_data_pages(picked, parquet::Encoding::DELTA_BINARY_PACKED, append, output);
+  close_chunk<Type>(picked.values, picked.definitions.size() - picked.values.size(), false, output);
+  return bytes;
 }
 
-bool LeafGather::write_strings(int leaf, parquet::ColumnWriter& writer) {
+template <class Type>
+std::optional<std::int64_t> LeafGather::write_indexes(int leaf, const ChunkOutput& output) const {
+  using Value = Type::c_type;
   constexpr auto kDictionary = parquet::ExposedEncoding::DICTIONARY;
-  std::vector<std::shared_ptr<parquet::ByteArrayReader>> readers;
+  constexpr std::int64_t kNullChunkBytesMax = 1024;
+
+  // A chunk of NULLs has no dictionary, and needs none.
+  std::vector<std::shared_ptr<parquet::TypedColumnReader<Type>>> readers;
   for (const auto& input : inputs_) {
-    readers.push_back(std::static_pointer_cast<parquet::ByteArrayReader>(
+    readers.push_back(std::static_pointer_cast<parquet::TypedColumnReader<Type>>(
         input->ColumnWithExposeEncoding(leaf, kDictionary)));
-    if (readers.back()->GetExposedEncoding() != kDictionary) return false;
+    if (readers.back()->GetExposedEncoding() != kDictionary &&
+        input->metadata()->ColumnChunk(leaf)->total_uncompressed_size() > kNullChunkBytesMax)
+      return std::nullopt;
   }
 
-  const std::int16_t defined = writer.descr()->max_definition_level();
-  FlatCells<std::int32_t> cells(all_decoded_rows());
-  NewDictionary dictionary;
+  std::vector<FlatCells<std::int32_t>> cells;
+  NewDictionary<Value> dictionary(*output.entry.descr());
   for (std::size_t i = 0; i < readers.size(); ++i) {
-    const parquet::ByteArray* strings = nullptr;
-    std::int32_t string_count = 0;
-    cells.append(decoded_rows_[i], defined, [&](auto count, auto* definitions, auto* indexes, auto* present) {
-      return readers[i]->ReadBatchWithDictionary(count, definitions, repetitions_.data(), indexes, present,
-                                                 &strings, &string_count);
-    });
+    const bool has_dictionary = readers[i]->GetExposedEncoding() == kDictionary;
+    std::vector<Value> ignored(has_dictionary ? 0 : kPlainBatchCells);
+    const Value* values = nullptr;
+    std::int32_t value_count = 0;
+    const auto read = [&](auto count, auto* definitions, auto* repetitions, auto* indexes, auto* present) {
+      return has_dictionary ? readers[i]->ReadBatchWithDictionary(count, definitions, repetitions, indexes,
+                                                                  present, &values, &value_count)
+                            : readers[i]->ReadBatch(count, definitions, repetitions, ignored.data(), present);
+    };
+    cells.push_back(FlatCells<std::int32_t>::read_from(decoded_rows_[i], read));
+    if (!has_dictionary && !cells.back().values.empty()) return std::nullopt;
 
-    const std::size_t first = dictionary.add_old({strings, static_cast<std::size_t>(string_count)});
-    for (std::int32_t& index : std::span(cells.values).last(decoded_rows_[i]))
-      index += static_cast<std::int32_t>(first);
+    if (const std::int32_t first = dictionary.add_old({values, static_cast<std::size_t>(value_count)}))
+      for (std::int32_t& index : cells.back().values) index += first;
   }
 
-  FlatCells<std::int32_t> picked(picked_.size());
-  picked.definitions.resize(picked_.size());
-  picked.values.resize(picked_.size());
-  for (std::size_t row = 0; row < picked_.size(); ++row) {
-    picked.definitions[row] = cells.definitions[picked_[row]];
-    if (picked.definitions[row] == defined)
-      picked.values[row] = dictionary.use(static_cast<std::size_t>(cells.values[picked_[row]]));
-  }
+  FlatCells<std::int32_t> picked = pick(cells, runs_, output.entry.descr()->max_definition_level());
+  dictionary.renumber(picked.values);
+  if (std::ssize(dictionary.page()) >= output.properties.dictionary_pagesize_limit()) return std::nullopt;
 
-  if (dictionary.bytes() == 0) {
-    static_cast<parquet::ByteArrayWriter&>(writer).WriteBatch(std::ssize(picked_), picked.definitions.data(),
-                                                              repetitions_.data(), nullptr);
-    return true;
-  }
-  if (writer.descr()->max_repetition_level() > 0 ||
-      dictionary.bytes() >= writer.properties()->dictionary_pagesize_limit())
-    return false;
-  write_indexes(picked, dictionary, writer);
-  return true;
+  const std::size_t distinct = dictionary.values().size();
+  std::int64_t bytes = 0;
+  if (distinct > 0)
+    bytes = output.pages.WriteDictionaryPage({std::make_shared<arrow::Buffer>(dictionary.page()),
+                                              static_cast<std::int32_t>(distinct), parquet::Encoding::PLAIN});
+
+  const auto append = [distinct](Bytes& page, std::span<const std::int32_t> indexes) {
+    if (distinct == 0) return;
+    const int bits = std::max(1, std::bit_width(distinct - 1));
+    page += static_cast<char>(bits);
+    append_runs(page, indexes, bits);
+  };
+  const auto encoding = distinct > 0 ? parquet::Encoding::RLE_DICTIONARY : parquet::Encoding::PLAIN;
+  bytes += write_data_pages(picked, encoding, append, output);
+  close_chunk<Type>(dictionary.values(), picked.definitions.size() - picked.values.size(), distinct > 0,
+                    output);
+  return bytes;
 }
 
 }  // namespace queen::lake

@@ -1,7 +1,7 @@
-// Splices a leaf that has one cell for each row: it decodes the inputs into an array, and picks the rows from
-// that. Unlike copying run by run, this costs no more when the runs are short.
+// Splices a leaf that has one cell for each row, and whose values are integers or in a dictionary: it decodes
+// the inputs into arrays, picks the runs from those, and encodes whole pages (page_encodings.h).
 //
-// Strings are picked by their indexes in a dictionary, so only the distinct ones are hashed and compared. The
+// Values in a dictionary are picked by their indexes, so only the distinct ones are hashed and compared. The
 // new dictionary has only those of the picked rows: an erased row leaves none behind.
 #pragma once
 
@@ -12,28 +12,32 @@
 
 namespace queen::lake {
 
+// Where the pages of a leaf in one row group go.
+struct ChunkOutput {
+  const parquet::WriterProperties& properties;
+  parquet::ColumnChunkMetaDataBuilder& entry;
+  parquet::PageWriter& pages;
+};
+
 // Every function may throw (exceptions.h).
 class LeafGather {
  public:
-  // `inputs` must outlive it.
+  // `inputs` and `runs` must outlive it.
   LeafGather(const GroupReaders& inputs, std::span<const RowRun> runs);
 
-  // Writes the whole leaf and returns true, or else writes nothing: for a list with several elements, a wide
-  // decimal, or strings that need too large a dictionary.
-  bool write(int leaf, parquet::ColumnWriter& writer);
+  // Writes and closes the whole chunk, and returns the size of its pages before compression. Or else it
+  // writes nothing: for a list with several elements, booleans, or values that need too large a dictionary.
+  std::optional<std::int64_t> write(int leaf, const ChunkOutput& output) const;
 
  private:
-  std::size_t all_decoded_rows() const;
   template <class Type>
-  void write_numbers(int leaf, parquet::ColumnWriter& writer);
-  bool write_nulls(int leaf, parquet::ColumnWriter& writer);
-  bool write_strings(int leaf, parquet::ColumnWriter& writer);
+  std::int64_t write_deltas(int leaf, const ChunkOutput& output) const;
+  template <class Type>
+  std::optional<std::int64_t> write_indexes(int leaf, const ChunkOutput& output) const;
 
   const GroupReaders& inputs_;
-  // The array has this many of the first rows of each input, one input after the other.
-  std::vector<std::size_t> decoded_rows_;
-  std::vector<std::uint32_t> picked_;      // positions in the array
-  std::vector<std::int16_t> repetitions_;  // all 0
+  const std::span<const RowRun> runs_;
+  std::vector<std::size_t> decoded_rows_;  // of each input, through its last run
 };
 
 }  // namespace queen::lake

@@ -23,12 +23,6 @@ namespace queen::lake {
 // How many cells of a leaf are decoded or encoded in one call of libparquet.
 inline constexpr std::size_t kPlainBatchCells = 4096;
 
-template <class T>
-T value_or_throw(arrow::Result<T> result) {
-  if (!result.ok()) throw parquet::ParquetStatusException(result.status());
-  return std::move(result).ValueUnsafe();
-}
-
 // How the files of a schema are written.
 struct PlainFormat {
   explicit PlainFormat(const PlainSchema& schema, PlainUse use = PlainUse::stored);
@@ -38,15 +32,20 @@ struct PlainFormat {
   std::shared_ptr<parquet::WriterProperties> properties;
 };
 
-struct PlainOutput {
-  explicit PlainOutput(const PlainFormat& format);
-  std::shared_ptr<arrow::Buffer> finish() const;
+// Unlike Arrow's buffer, its content can be moved into a request.
+struct BytesStream final : arrow::io::OutputStream {
+  using OutputStream::Write;
+  arrow::Status Write(const void* data, std::int64_t size) override {
+    content.append(static_cast<const char*>(data), static_cast<std::size_t>(size));
+    return {};
+  }
+  arrow::Result<std::int64_t> Tell() const override { return std::ssize(content); }
+  arrow::Status Close() override { return {}; }
+  bool closed() const override { return false; }
 
-  std::shared_ptr<arrow::io::BufferOutputStream> stream;
-  std::unique_ptr<parquet::ParquetFileWriter> file;
+  Bytes content;
 };
 
-std::shared_ptr<arrow::io::BufferOutputStream> make_output_stream();
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file);
 std::map<int, int> leaves_by_id(const parquet::SchemaDescriptor& schema);
 

@@ -35,18 +35,18 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
       ->set_size_statistics_level(parquet::SizeStatisticsLevel::None)
       ->disable_write_page_index();
 
-  // A splice still takes strings by their dictionary.
+  // A scratch file has the same dictionaries, because a splice takes values by those.
+  const auto without_dictionary = [&](const parquet::ColumnDescriptor& column,
+                                      parquet::Encoding::type encoding) {
+    builder.disable_dictionary(column.path());
+    if (use == PlainUse::stored) builder.encoding(column.path(), encoding);
+  };
   if (use == PlainUse::scratch) {
-    for (int i = 0; i < schema.num_columns(); ++i) {
-      const parquet::ColumnDescriptor& column = *schema.Column(i);
-      if (column.physical_type() != parquet::Type::BYTE_ARRAY ||
-          column.schema_node()->field_id() == plain.sorted_by.bytes)
-        builder.disable_dictionary(column.path());
-    }
-    return builder.compression(parquet::Compression::UNCOMPRESSED)->disable_statistics()->build();
+    builder.compression(parquet::Compression::UNCOMPRESSED)->disable_statistics();
+  } else if (plain.codec == Codec::zstd) {
+    builder.compression_level(1);
   }
 
-  if (plain.codec == Codec::zstd) builder.compression_level(1);
   for (int i = 0; i < schema.num_columns(); ++i) {
     const parquet::ColumnDescriptor& column = *schema.Column(i);
     const parquet::Type::type type = column.physical_type();
@@ -54,13 +54,11 @@ std::shared_ptr<parquet::WriterProperties> plain_properties(const PlainSchema& p
                                plain.first_hidden)) {
       builder.disable_statistics(column.path());
       const int id = column.schema_node()->field_id();
-      if (id == plain.sorted_by.bytes || id == plain.sorted_by.integer)
-        builder.disable_dictionary(column.path())
-            ->encoding(column.path(), id == plain.sorted_by.bytes ? parquet::Encoding::DELTA_BYTE_ARRAY
-                                                                  : parquet::Encoding::DELTA_BINARY_PACKED);
+      if (id == plain.sorted_by.bytes) without_dictionary(column, parquet::Encoding::DELTA_BYTE_ARRAY);
+      if (id == plain.sorted_by.integer || id == plain.sorted_by.uuid_end)
+        without_dictionary(column, parquet::Encoding::DELTA_BINARY_PACKED);
     } else if (type == parquet::Type::INT32 || type == parquet::Type::INT64) {
-      builder.disable_dictionary(column.path());
-      builder.encoding(column.path(), parquet::Encoding::DELTA_BINARY_PACKED);
+      without_dictionary(column, parquet::Encoding::DELTA_BINARY_PACKED);
     } else if (type == parquet::Type::FLOAT || type == parquet::Type::DOUBLE) {
       // Parquet's bounds leave NaN out, but DuckDB and Spark sort it above all numbers, and would skip its
       // row.
@@ -112,8 +110,10 @@ class TypedLeafWriter final : public LeafWriter {
 
 class BufferedPlainWriter final : public PlainWriter {
  public:
-  BufferedPlainWriter(const PlainSchema& schema, PlainUse use)
-      : output_(PlainFormat(schema, use)), group_rows_(schema.group_rows) {}
+  BufferedPlainWriter(const PlainSchema& schema, PlainUse use) : group_rows_(schema.group_rows) {
+    const PlainFormat format(schema, use);
+    file_ = parquet::ParquetFileWriter::Open(stream_, format.root, format.properties);
+  }
 
   Status add(std::span<const LeafCell> row) override {
     constexpr std::size_t kPendingBytesMax = 512 << 10;
@@ -134,7 +134,8 @@ class BufferedPlainWriter final : public PlainWriter {
   Result<Bytes> finish() override {
     return catch_parquet(Errc::unavailable, [&] {
       flush();
-      return Result<Bytes>(output_.finish()->ToString());
+      file_->Close();
+      return Result<Bytes>(std::move(stream_->content));
     });
   }
 
@@ -142,7 +143,7 @@ class BufferedPlainWriter final : public PlainWriter {
   void begin_group() {
     flush();
     leaves_.clear();
-    group_ = output_.file->AppendBufferedRowGroup();
+    group_ = file_->AppendBufferedRowGroup();
     for (int i = 0; i < group_->num_columns(); ++i)
       leaves_.push_back(
           make_leaf<TypedLeafWriter, LeafWriter>(*group_->column(i)->descr(), *group_->column(i)));
@@ -154,11 +155,12 @@ class BufferedPlainWriter final : public PlainWriter {
     strings_.release();
     pending_bytes_ = 0;
     stored_bytes_ =
-        static_cast<std::uint64_t>(value_or_throw(output_.stream->Tell()) + group_->total_compressed_bytes() +
-                                   group_->total_compressed_bytes_written());
+        stream_->content.size() + static_cast<std::uint64_t>(group_->total_compressed_bytes() +
+                                                             group_->total_compressed_bytes_written());
   }
 
-  PlainOutput output_;
+  const std::shared_ptr<BytesStream> stream_ = std::make_shared<BytesStream>();
+  std::unique_ptr<parquet::ParquetFileWriter> file_;
   const std::uint64_t group_rows_;
   parquet::RowGroupWriter* group_ = nullptr;
   std::vector<std::unique_ptr<LeafWriter>> leaves_;
@@ -172,20 +174,6 @@ class BufferedPlainWriter final : public PlainWriter {
 PlainFormat::PlainFormat(const PlainSchema& schema, PlainUse use) : root(make_plain_schema(schema.columns)) {
   leaves.Init(root);
   properties = plain_properties(schema, leaves, use);
-}
-
-std::shared_ptr<arrow::io::BufferOutputStream> make_output_stream() {
-  constexpr std::int64_t kFirstCapacity = 4096;
-  return value_or_throw(arrow::io::BufferOutputStream::Create(kFirstCapacity, arrow::system_memory_pool()));
-}
-
-PlainOutput::PlainOutput(const PlainFormat& format)
-    : stream(make_output_stream()),
-      file(parquet::ParquetFileWriter::Open(stream, format.root, format.properties)) {}
-
-std::shared_ptr<arrow::Buffer> PlainOutput::finish() const {
-  file->Close();
-  return value_or_throw(stream->Finish());
 }
 
 Result<std::unique_ptr<PlainWriter>> PlainWriter::open(const PlainSchema& schema, PlainUse use) {

@@ -9,6 +9,7 @@ namespace queen::lake {
 namespace {
 
 constexpr std::uint64_t kKeySignBit = 1ULL << 63;
+constexpr std::size_t kUuidEndAt = 1 + sizeof(std::int64_t);
 
 class BatchedSortedKeys final : public SortedKeys {
  public:
@@ -16,7 +17,8 @@ class BatchedSortedKeys final : public SortedKeys {
       : file_(open_plain_file(file)),
         footer_(file_->metadata()),
         bytes_leaf_(leaf_of(columns.bytes, parquet::Type::BYTE_ARRAY)),
-        integer_leaf_(leaf_of(columns.integer, parquet::Type::INT64)) {}
+        integer_leaf_(leaf_of(columns.integer, parquet::Type::INT64)),
+        uuid_end_leaf_(leaf_of(columns.uuid_end, parquet::Type::INT64)) {}
 
   std::uint64_t rows() const override { return static_cast<std::uint64_t>(footer_->num_rows()); }
 
@@ -80,40 +82,49 @@ class BatchedSortedKeys final : public SortedKeys {
       const auto group = file_->RowGroup(next_group_++);
       bytes_reader_ = group->Column(bytes_leaf_);
       integer_reader_ = group->Column(integer_leaf_);
+      uuid_end_reader_ = group->Column(uuid_end_leaf_);
     }
-    read_integers(bytes_.definitions.size());
-    if (bytes_.values.size() + integer_keys_.size() != bytes_.definitions.size() ||
-        first_row_ + bytes_.definitions.size() > rows())
-      throw parquet::ParquetException("it has not one key for each row");
+    const std::size_t count = bytes_.definitions.size();
+    read_integers(*integer_reader_, count, integers_);
+    read_integers(*uuid_end_reader_, count, uuid_ends_);
+    if (first_row_ + count > rows()) throw parquet::ParquetException("it has more keys than rows");
 
     auto bytes = bytes_.values.begin();
-    auto integer = integer_keys_.begin();
-    keys_.resize(bytes_.definitions.size());
-    for (std::size_t row = 0; row < keys_.size(); ++row)
-      keys_[row] = bytes_.definitions[row] != 0 ? BytesView(*bytes++) : BytesView(*integer++);
+    keys_.resize(count);
+    storage_.resize(count);
+    for (std::size_t row = 0; row < count; ++row) {
+      const std::optional<std::int64_t>& integer = integers_[row];
+      if ((bytes_.definitions[row] != 0) == integer.has_value())
+        throw parquet::ParquetException("it has not one key for each row");
+      keys_[row] = integer ? KeyIntegers{*integer, uuid_ends_[row]}.key(storage_[row]) : BytesView(*bytes++);
+    }
     return true;
   }
 
-  // The pages of the two columns end at different rows.
-  void read_integers(std::size_t rows) {
-    integer_keys_.clear();
-    for (; rows > 0; rows -= integers_.definitions.size()) {
-      if (!integers_.read_from(*integer_reader_, rows))
+  // The pages of the columns end at different rows.
+  void read_integers(parquet::ColumnReader& reader, std::size_t rows,
+                     std::vector<std::optional<std::int64_t>>& cells) {
+    cells.resize(rows);
+    for (std::size_t row = 0; row < rows;) {
+      if (!integer_batch_.read_from(reader, rows - row))
         throw parquet::ParquetException("a column ends early");
-      integer_keys_.append_range(integers_.values | std::views::transform(key_of_integer));
+      auto value = integer_batch_.values.begin();
+      for (const std::int16_t definition : integer_batch_.definitions)
+        cells[row++] = definition != 0 ? std::optional(*value++) : std::nullopt;
     }
   }
 
   const std::unique_ptr<parquet::ParquetFileReader> file_;
   const std::shared_ptr<parquet::FileMetaData> footer_;
-  const int bytes_leaf_, integer_leaf_;
+  const int bytes_leaf_, integer_leaf_, uuid_end_leaf_;
   int next_group_ = 0;
-  std::shared_ptr<parquet::ColumnReader> bytes_reader_, integer_reader_;
+  std::shared_ptr<parquet::ColumnReader> bytes_reader_, integer_reader_, uuid_end_reader_;
 
   // The current batch of rows.
   LeafBatch<parquet::ByteArrayType> bytes_;
-  LeafBatch<parquet::Int64Type> integers_;
-  std::vector<IntegerKey> integer_keys_;
+  LeafBatch<parquet::Int64Type> integer_batch_;
+  std::vector<std::optional<std::int64_t>> integers_, uuid_ends_;
+  std::vector<KeyIntegers::Storage> storage_;
   std::vector<BytesView> keys_;
   std::uint64_t first_row_ = 0;
   std::size_t passed_ = 0;
@@ -121,15 +132,23 @@ class BatchedSortedKeys final : public SortedKeys {
 
 }  // namespace
 
-IntegerKey key_of_integer(std::int64_t integer) {
-  IntegerKey key{kIntegerKeyTag};
-  store_le(&key[1], std::byteswap(static_cast<std::uint64_t>(integer) ^ kKeySignBit));
-  return key;
+std::optional<KeyIntegers> KeyIntegers::of(BytesView key) {
+  const auto integer_at = [key](std::size_t at) {
+    return static_cast<std::int64_t>(load_be<std::uint64_t>(&key[at]) ^ kKeySignBit);
+  };
+  if (key.size() == kUuidEndAt && key.front() == kIntegerKeyTag) return KeyIntegers{.integer = integer_at(1)};
+  if (key.size() != sizeof(Storage) || key.front() != kUuidKeyTag) return std::nullopt;
+  return KeyIntegers{.integer = integer_at(1), .uuid_end = integer_at(kUuidEndAt)};
 }
 
-std::optional<std::int64_t> integer_of_key(BytesView key) {
-  if (key.size() != sizeof(IntegerKey) || key.front() != kIntegerKeyTag) return std::nullopt;
-  return static_cast<std::int64_t>(load_be<std::uint64_t>(&key[1]) ^ kKeySignBit);
+BytesView KeyIntegers::key(Storage& storage) const {
+  const auto store = [&storage](std::size_t at, std::int64_t value) {
+    store_le(&storage[at], std::byteswap(static_cast<std::uint64_t>(value) ^ kKeySignBit));
+  };
+  storage[0] = uuid_end ? kUuidKeyTag : kIntegerKeyTag;
+  store(1, integer);
+  if (uuid_end) store(kUuidEndAt, *uuid_end);
+  return {storage.data(), uuid_end ? storage.size() : kUuidEndAt};
 }
 
 Result<std::unique_ptr<SortedKeys>> SortedKeys::open(BytesView file, KeyColumns columns) {

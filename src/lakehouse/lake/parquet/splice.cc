@@ -24,19 +24,24 @@ struct StoredGroup {
   std::uint64_t rows() const { return static_cast<std::uint64_t>(reader->metadata()->num_rows()); }
 };
 
-// Makes a file from the bytes of row groups that have its format.
+// Makes a file from row groups, which are copied or spliced.
 class GroupJoiner {
  public:
   explicit GroupJoiner(const PlainFormat& format)
-      : footer_(parquet::FileMetaDataBuilder::Make(&format.leaves, format.properties)) {}
+      : footer_(parquet::FileMetaDataBuilder::Make(&format.leaves, format.properties)) {
+    content_ = "PAR1";
+  }
 
   void expect_bytes(std::size_t bytes) { content_.reserve(bytes + bytes / 8); }
+  // For a group that the caller appends.
+  const std::shared_ptr<BytesStream>& stream() const { return stream_; }
+  parquet::RowGroupMetaDataBuilder& add_entry() { return *footer_->AppendRowGroup(); }
 
   // Returns the size of the group.
   std::uint64_t add(const StoredGroup& group) {
     const parquet::RowGroupMetaData& stored = *group.reader->metadata();
     const std::size_t start = content_.size();
-    parquet::RowGroupMetaDataBuilder& entry = *footer_->AppendRowGroup();
+    parquet::RowGroupMetaDataBuilder& entry = add_entry();
     entry.set_num_rows(stored.num_rows());
 
     for (int leaf = 0; leaf < stored.num_columns(); ++leaf)
@@ -46,9 +51,7 @@ class GroupJoiner {
   }
 
   Bytes finish() {
-    const auto stream = make_output_stream();
-    parquet::WriteFileMetaData(*footer_->Finish(), stream.get());
-    content_ += BytesView(*value_or_throw(stream->Finish()));
+    parquet::WriteFileMetaData(*footer_->Finish(), stream_.get());
     return std::move(content_);
   }
 
@@ -74,7 +77,8 @@ class GroupJoiner {
         has_dictionary && data_pages.contains(parquet::Encoding::PLAIN), dictionary_pages, data_pages);
   }
 
-  Bytes content_ = "PAR1";
+  const std::shared_ptr<BytesStream> stream_ = std::make_shared<BytesStream>();
+  Bytes& content_ = stream_->content;
   const std::unique_ptr<parquet::FileMetaDataBuilder> footer_;
 };
 
@@ -169,15 +173,14 @@ class GroupwiseSplice final : public Splice {
       run.input = static_cast<std::uint32_t>(std::ranges::find(readers, reader) - readers.begin());
       if (run.input == readers.size()) readers.push_back(reader);
     }
-    splice_.emplace(format_, std::move(readers), std::move(runs));
+    splice_.emplace(format_, std::move(readers), std::move(runs), joiner_.stream(), joiner_.add_entry());
     return 0;
   }
 
   std::uint64_t end_group() {
-    const auto content = splice_->finish();
+    splice_->finish();
     splice_.reset();
-    const auto file = open_plain_file(BytesView(*content));
-    return joiner_.add({BytesView(*content), file->RowGroup(0)});
+    return 0;
   }
 
   const PlainFormat format_;
@@ -190,8 +193,8 @@ class GroupwiseSplice final : public Splice {
   std::uint64_t open_rows_ = 0;
 
   std::size_t next_planned_ = 0;
-  std::optional<GroupSplice> splice_;
   GroupJoiner joiner_{format_};
+  std::optional<GroupSplice> splice_;
 };
 
 }  // namespace

@@ -186,7 +186,21 @@ void check_splice(Generator& generator, const PlainSchema& schema, std::uint64_t
   const auto splice = Splice::open(schema, views, runs).value();
   while (!splice->step(1 + generator.below(50'000)).value()) {
   }
-  ASSERT_TRUE(has_rows(splice->finish().value(), schema, expected));
+  const Bytes file = splice->finish().value();
+  ASSERT_TRUE(has_rows(file, schema, expected));
+
+  // A reader that skips by wrong statistics would lose rows.
+  const auto statistics_of = [&schema](BytesView content) {
+    std::vector<std::tuple<int, std::uint64_t, std::optional<Bytes>, std::optional<Bytes>>> found;
+    const auto visible =
+        std::span(schema.columns).first(std::min(schema.first_hidden, schema.columns.size()));
+    const PlainSummary summary = summarize_plain_file(content, visible).value();
+    for (const ColumnStatistics& each : summary.columns)
+      found.emplace_back(each.field_id, each.null_count, each.lower_bound, each.upper_bound);
+    return found;
+  };
+  if (expected.empty()) return;
+  ASSERT_EQ(statistics_of(file), statistics_of(written(schema, expected)));
 }
 
 TEST(PlainFile, RandomTreesSurviveWritingAndSplicing) {
@@ -271,23 +285,28 @@ TEST(PlainFile, ASpliceEncodesOnlyTheGroupsThatItTouches) {
   EXPECT_EQ(groups, (decltype(groups){{10, false}, {9, true}, {10, false}, {10, false}}));
 }
 
-TEST(PlainFile, FindsKeysOfBothKindsFromAnyGroupOn) {
+TEST(PlainFile, FindsKeysOfEveryKindFromAnyGroupOn) {
   constexpr std::uint64_t kRows = 10'000;
-  constexpr KeyColumns kKeys{.bytes = 1, .integer = 2};
-  // Every seventh key goes on after its integer, like one with two parts.
+  constexpr KeyColumns kKeys{.bytes = 1, .integer = 2, .uuid_end = 3};
+  // The later half are UUIDs. Every seventh key goes on after its integers, like one with two parts.
   const auto key_of = [](std::uint64_t number) {
-    return Bytes(BytesView(key_of_integer(static_cast<std::int64_t>(number) - 99))) +
-           (number % 7 == 0 ? "x" : "");
+    const auto value = static_cast<std::int64_t>(number);
+    const auto integers =
+        number < kRows ? KeyIntegers{value - 99} : KeyIntegers{value / 10 - 1'500, value % 10 - 5};
+    KeyIntegers::Storage storage;
+    return Bytes(integers.key(storage)) + (number % 7 == 0 ? "x" : "");
   };
   std::deque<Bytes> odd;
-  std::vector<Row> rows(kRows, {{.leaf = 0, .value = {}}, {.leaf = 1, .value = {}}});
+  std::vector<Row> rows(kRows,
+                        {{.leaf = 0, .value = {}}, {.leaf = 1, .value = {}}, {.leaf = 2, .value = {}}});
   for (Row& row : rows) {
     const BytesView key = odd.emplace_back(key_of(2 * odd.size() + 1));
-    const auto integer = integer_of_key(key);
-    row[integer ? 1 : 0].definition = 1;
-    row[integer ? 1 : 0].value = integer ? Cell(*integer) : Cell(key);
+    const auto integers = KeyIntegers::of(key);
+    if (!integers) row[0] = {.leaf = 0, .definition = 1, .value = key};
+    if (integers) row[1] = {.leaf = 1, .definition = 1, .value = integers->integer};
+    if (integers && integers->uuid_end) row[2] = {.leaf = 2, .definition = 1, .value = *integers->uuid_end};
   }
-  const Bytes file = written({.columns = {column(1, binary), column(2, int64)},
+  const Bytes file = written({.columns = {column(1, binary), column(2, int64), column(3, int64)},
                               .first_hidden = 0,
                               .sorted_by = kKeys,
                               .group_rows = 1'500},

@@ -4,6 +4,7 @@
 
 #include <fstream>
 
+#include "latest_format/content_hash.h"
 #include "support/source_dir.h"
 
 namespace queen::latest::documents_test {
@@ -142,6 +143,18 @@ TEST(LatestDocuments, HaveTheirKeys) {
   EXPECT_EQ(request_key("orders"), "latest:orders");
   EXPECT_EQ(pointer_key("default", "orders"), "latest-table:default:orders");
   EXPECT_EQ(folder_key({"queen", "t", "a b"}), "queen/_queen/tenant=t/queue=a%20b/latest");
+}
+
+// The digest is among the test vectors of BLAKE3.
+TEST(ContentHash, IsBlake3OfAllPieces) {
+  EXPECT_EQ(ContentHash::hex_of({}), "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262");
+
+  const Bytes content(100'000, 'x');
+  ContentHash hash;
+  hash.update(BytesView(content).substr(0, 777));
+  EXPECT_NE(hash.hex(), ContentHash::hex_of(content));
+  hash.update(BytesView(content).substr(777));
+  EXPECT_EQ(hash.hex(), ContentHash::hex_of(content));
 }
 
 }  // namespace
