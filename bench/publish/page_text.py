@@ -74,14 +74,15 @@ def provenance(results: Results) -> str:
     machines = [results[name]["machine"] for name in SUITE if name not in others]
     syncs = report.number(statistics.median(machine["fdatasync_per_s"] for machine in machines))
     exceptions = "".join(
-        f" Those of `scripts/bench {name}` come from another build, measured on {results[name]['machine']['date']}."
+        f" Those of `scripts/bench {name}` come from another build, measured on {results[name]['machine']['date']}"
+        f" with {results[name]['machine']['cores']} cores ({results[name]['machine']['cpu']})."
         for name in others
     )
     return (
         f"The results come from one build, `{build['version']}`"
-        f"{' as it is packaged' if build['packaged'] else ''}, measured on {machines[0]['date']}.{exceptions} "
+        f"{' as it is packaged' if build['packaged'] else ''}, measured on {machines[0]['date']}. "
         f"The machine has {machines[0]['cores']} cores ({machines[0]['cpu']}), "
-        f"and its disk syncs {syncs} times a second."
+        f"and its disk syncs {syncs} times a second.{exceptions}"
     )
 
 
