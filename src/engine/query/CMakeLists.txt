@@ -1,6 +1,7 @@
 queen_add_module(query
   dead_letter_payload.cc
   partition_lookup.cc
+  browse/dead_letter_selection.cc
   browse/dead_letters.cc
   browse/error_signature.cc
   browse/message_reads.cc
@@ -41,6 +42,7 @@ target_link_libraries(queen_query
 if(BUILD_TESTING)
   queen_add_unit_tests(query
     tests/appends_test.cc
+    tests/dead_letter_selection_test.cc
     tests/kv_reads_test.cc
     tests/payload_decryptor_test.cc
     tests/reader_test.cc)

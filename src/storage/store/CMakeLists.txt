@@ -3,6 +3,7 @@ queen_add_module(store
   schema/integrity.cc
   typed/memory_accounts.cc
   overlay.cc
+  row_indexes.cc
   checkpoint/scrub.cc
   store.cc
   checkpoint/journal.cc
@@ -43,6 +44,7 @@ if(BUILD_TESTING)
     tests/load_test.cc
     tests/overlay_test.cc
     tests/pid_schedule_test.cc
+    tests/row_indexes_test.cc
     tests/rows_test.cc
     tests/scrub_test.cc
     tests/store_test.cc

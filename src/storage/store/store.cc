@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/invariant.h"
+#include "store/row_indexes.h"
 #include "store/table/table.h"
 #include "store/typed/memory_accounts.h"
 
@@ -60,6 +61,7 @@ class RwLock {
 
 struct Store::State {
   std::array<detail::Table, kKeyspaceCount> tables;
+  RowIndexes indexes;
   // For each table, the changed keys whose rows the checkpoint in progress has yet to copy.
   std::array<detail::KeyList, kKeyspaceCount> changed;
   Delta delta;  // the changed rows that the checkpoint in progress has copied so far
@@ -125,6 +127,7 @@ void Store::put(Keyspace keyspace, BytesView key, BytesView value) {
   const std::size_t rows = table.rows(), value_bytes = table.value_bytes();
   const std::uint64_t checksum = row_checksum(keyspace, key, value);
   state_->write_sum += checksum;
+  if (RowIndexes::cover(keyspace)) state_->indexes.update(keyspace, key, find(keyspace, key), value);
   table.put(key, value, checksum);
 
   const bool inserted = table.rows() > rows;
@@ -138,6 +141,8 @@ bool Store::erase(Keyspace keyspace, BytesView key) {
   const bool needs_value = detail::MemoryAccounts::needs_value(keyspace);
   if (const auto value = needs_value ? find(keyspace, key) : std::nullopt)
     accounts().charge(keyspace, key, *value, -charged_bytes(key.size() + value->size()));
+
+  if (RowIndexes::cover(keyspace)) state_->indexes.update(keyspace, key, find(keyspace, key), std::nullopt);
 
   const std::size_t value_bytes = table.value_bytes();
   if (!table.erase(key)) return false;
@@ -194,6 +199,14 @@ std::optional<View::Row> Store::last_at_or_below(Keyspace keyspace, BytesView pr
   return row;
 }
 
+std::size_t Store::count(Keyspace keyspace, BytesView from, BytesView end) const {
+  return state_->table(keyspace).count(from, end);
+}
+
+const RowIndexes& Store::indexes() const {
+  return state_->indexes;
+}
+
 void Store::scan_stored(Keyspace keyspace, const Visit& visit) const {
   if (kind_of(keyspace) == TableKind::typed) return scan_typed(keyspace, visit);
   scan(keyspace, {}, {}, visit);
@@ -205,6 +218,7 @@ Status Store::load(Keyspace keyspace, BytesView key, BytesView value, std::uint6
   if (kind_of(keyspace) == TableKind::typed)
     return decode_typed(std::array{DeltaRow{keyspace, key, value}})();
   state_->table(keyspace).append(key, value, checksum);
+  if (RowIndexes::cover(keyspace)) state_->indexes.update(keyspace, key, std::nullopt, value);
   return {};
 }
 

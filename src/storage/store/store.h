@@ -17,6 +17,7 @@
 namespace queen::store {
 
 class ReadView;
+struct RowIndexes;
 
 // The interface of the store for every thread but the writer. The rows can only be reached through read(). So
 // a function that takes a SharedStore may lock it, and a function that takes a View is called with the lock
@@ -57,6 +58,10 @@ class Store final : public TypedTables, public SharedStore {
   bool erase(Keyspace keyspace, BytesView key) override;
   void scan(Keyspace keyspace, BytesView prefix, BytesView from, const Visit& visit) const override;
   std::optional<Row> last_at_or_below(Keyspace keyspace, BytesView prefix, BytesView to) const override;
+
+  // Returns the number of keys from `from` on and before `end`, without visiting them.
+  std::size_t count(Keyspace keyspace, BytesView from, BytesView end) const;
+  const RowIndexes& indexes() const;
 
   // Visits all rows of any table in key order, encoded as a checkpoint stores them.
   void scan_stored(Keyspace keyspace, const Visit& visit) const;

@@ -3,12 +3,11 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <set>
-#include <tuple>
 #include <utility>
 
 #include "machine/apply/apply.h"
 #include "machine/model/leased_range.h"
+#include "query/browse/dead_letter_selection.h"
 #include "query/dead_letter_payload.h"
 #include "query/partition_lookup.h"
 #include "query/read/reader.h"
@@ -155,36 +154,17 @@ bool DeadLetterFilter::matches(const store::View& view, const store::DeadLetterH
 
 DeadLetterPage DeadLetters::page(const std::string& tenant, const DeadLetterFilter& filter,
                                  const PageRange& range) const {
-  DeadLetterPage out;
-  // Select the keys of the newest `offset + limit` dead letters. Those with the same time of failure are
-  // ordered by partition and offset, so that a client that resends a page from last to first keeps each
-  // partition's order.
-  std::set<std::tuple<std::int64_t, Pid, std::int64_t, Bytes>, std::greater<>> newest;
-  const Bytes prefix = filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant);
-  each_row(store_, store::kDlq, prefix, [&](const store::View& view, const StoredDeadLetter& stored) {
-    const auto head = head_of(stored.value);
-    if (!filter.matches(view, head, stored.value)) return;
-    if (!range.visible.everything()) {
-      const auto partition =
-          view.partition(head.pid) ? std::optional(view.partition_name(head.pid)) : std::nullopt;
-      if (!range.visible({.queue = stored.key().queue, .partition = partition, .group = head.group})) return;
-    }
-
-    ++out.total;
-    newest.emplace(head.failed_at, head.pid, head.offset, stored.encoded_key);
-    if (newest.size() > range.offset + range.limit) newest.erase(std::prev(newest.end()));
-  });
+  const DeadLetterSelection selection = select_dead_letters(store_, tenant, filter, range);
+  DeadLetterPage out{.dead_letters = {}, .total = selection.total};
 
   // Read the selected dead letters, which may need the disk, without holding the store's lock.
   std::size_t bytes = 0;
   LastAppend last;
-  const auto first =
-      std::next(newest.begin(), static_cast<std::ptrdiff_t>(std::min(range.offset, newest.size())));
-  for (auto at = first; at != newest.end(); ++at) {
+  for (const Bytes& key : selection.keys) {
     out.ended_early = bytes > range.bytes_max;
     if (out.ended_early) break;
 
-    auto dead_letter = read(std::get<Bytes>(*at), last);
+    auto dead_letter = read(key, last);
     if (!dead_letter) continue;  // the dead letter was deleted after it was selected
     bytes += dead_letter->row.payload.size() + dead_letter->row.error.size() +
              dead_letter->row.transaction_id.size();

@@ -17,12 +17,21 @@ constexpr std::size_t kPageValueBytesMax = 4ULL << 20;
 std::vector<KvNamespace> KvReads::namespaces(
     const std::string& tenant, const std::function<bool(std::string_view, std::string_view)>& keep) const {
   std::vector<KvNamespace> out;
-  each_row(store_, store::kKv, store::kKv.prefix(tenant), [&](store::KvKey name) {
-    const bool hidden = machine::access_to(name.ns).read == machine::KvCallers::nobody;
-    if (hidden || (keep && !keep(name.ns, name.key))) return;
-    if (out.empty() || out.back().name != name.ns) out.push_back({std::move(name.ns), 0});
-    ++out.back().keys;
+  each_name(store_, store::kKv, tenant, &store::KvKey::ns, [&](const std::string& name) {
+    if (machine::access_to(name).read != machine::KvCallers::nobody) out.push_back({name, 0});
   });
+
+  for (KvNamespace& one : out) {
+    const Bytes prefix = store::kKv.prefix(tenant, one.name);
+    if (!keep) {
+      one.keys = store_.read()->count(store::kKv.keyspace, prefix, after_name(prefix));
+      continue;
+    }
+    each_row(store_, store::kKv, prefix, [&](const store::Stored<store::KvKey, store::KvRow>& stored) {
+      one.keys += keep(one.name, stored.encoded_key.substr(prefix.size())) ? 1 : 0;
+    });
+  }
+  std::erase_if(out, [](const KvNamespace& one) { return one.keys == 0; });
   return out;
 }
 

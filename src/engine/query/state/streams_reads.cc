@@ -5,8 +5,31 @@
 #include "machine/model/row_lookup.h"
 #include "query/partition_lookup.h"
 #include "query/store_scan.h"
+#include "store/row_indexes.h"
 
 namespace queen::query {
+namespace {
+
+// Returns the keys of the windows that `filter` selects, or enough of them to exceed its size.
+std::vector<std::string> ripe_keys(const store::Store& rows, const Uuid& query, Pid pid,
+                                   const StreamsStateFilter& filter) {
+  using Codec = store::KeyCodec<store::WindowKey>;
+  std::vector<std::string> keys;
+  std::uint64_t bytes = 0;
+  rows.indexes().windows.scan(Codec::prefix(query, pid), {}, 0, [&](BytesView encoded) {
+    store::WindowKey window = Codec::parse(encoded).value();
+    if (window.end_ms > *filter.ripe_at_ms) return false;
+    if (!window.key.starts_with(filter.key_prefix)) return true;
+
+    bytes += sizeof(StreamsState) + window.key.size();
+    keys.push_back(std::move(window.key));
+    return bytes <= filter.bytes_max || keys.size() == 1;
+  });
+  std::ranges::sort(keys);
+  return keys;
+}
+
+}  // namespace
 
 bool StreamsReads::tenant_owns(const store::View& view, const std::string& tenant, const Uuid& query,
                                Pid pid) const {
@@ -34,7 +57,10 @@ std::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
   // Returns false if the result is full. Only a row that is selected has its key decoded.
   const auto add = [&](BytesView encoded, const auto& key_of) {
     store::StreamsStateRow row = store::kStreamsState.row_of(encoded);
-    if (filter.selects && !filter.selects(row.value)) return true;
+    if (filter.ripe_at_ms && !filter.keys.empty()) {
+      const auto end_ms = store::window_end_of(row.value);
+      if (!end_ms || *end_ms > *filter.ripe_at_ms) return true;
+    }
 
     std::string key = key_of();
     bytes += sizeof(StreamsState) + key.size() + encoded.size();
@@ -45,7 +71,8 @@ std::expected<std::vector<StreamsState>, StreamsStateError> StreamsReads::state(
 
   const auto view = store_.read();
   if (!tenant_owns(view, tenant, query, pid)) return std::unexpected(StreamsStateError::not_found);
-  if (!filter.keys.empty()) {
+  if (filter.keys.empty() && filter.ripe_at_ms) keys = ripe_keys(*view, query, pid, filter);
+  if (!filter.keys.empty() || filter.ripe_at_ms) {
     for (std::string& key : keys) {
       const auto row = store::kStreamsState.find(view, {query, pid, key});
       if (row && !add(*row, [&key] { return std::move(key); }))

@@ -2,7 +2,6 @@
 #pragma once
 
 #include <expected>
-#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -21,7 +20,7 @@ struct StreamsStateFilter {
   std::vector<std::string> keys;  // the keys of the stream query's state to read; empty = all
   std::string key_prefix;
   std::uint64_t bytes_max = UINT64_MAX;  // limits the total size of the result, unless it is a single row
-  std::function<bool(std::string_view value)> selects = nullptr;  // runs under the store's lock; null = all
+  std::optional<std::int64_t> ripe_at_ms = {};  // selects the windows that end at or before this time
 };
 enum class StreamsStateError : std::uint8_t { not_found, too_large };
 struct StreamsPartitionFilter {

@@ -348,9 +348,11 @@ Task<Reply<KvNamespaces>> namespaces(Request& request) {
     co_return denied_response(*denied);
   const auto ready = co_await read_barrier(request, Cost::scan);
   if (!ready) co_return ready.error();
-  const auto readable = [&rights = request.rights()](std::string_view ns, std::string_view key) {
-    return rights.allows(Action::read, Resource::kv(ns, key));
-  };
+  std::function<bool(std::string_view, std::string_view)> readable;
+  if (request.restricted())
+    readable = [&rights = request.rights()](std::string_view ns, std::string_view key) {
+      return rights.allows(Action::read, Resource::kv(ns, key));
+    };
   KvNamespaces out;
   for (auto& found :
        query::KvReads(request.broker().queries().state()).namespaces(request.tenant, readable)) {

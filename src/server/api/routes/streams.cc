@@ -169,14 +169,6 @@ struct StreamsState {
 };
 BOOST_DESCRIBE_STRUCT(StreamsState, (), (success, rows))
 
-bool is_ripe(std::string_view value, std::int64_t at_or_before_ms) {
-  JsonScanner scanner(value);
-  JsonFields fields;
-  const JsonValue* end = fields.read(scanner) ? fields.find("windowEnd") : nullptr;
-  const auto ms = end != nullptr ? integer_of(*end) : std::nullopt;
-  return ms && *ms <= at_or_before_ms;
-}
-
 Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) {
   const auto query = in.query();
   if (!query) co_return query.error();
@@ -196,9 +188,7 @@ Task<Reply<StreamsState>> state(Request& request, Body<StreamsStateRequest> in) 
   if (!pid) co_return not_found("not found");
   const auto bytes_max =
       std::max(request.settings().responses->large_bytes_left(), ResponseBudget::kSmallBytesMax);
-  query::StreamsStateFilter filter{std::move(in.keys), in.key_prefix, bytes_max};
-  if (const auto ms = in.ripe_at_or_before)
-    filter.selects = [ms](std::string_view value) { return is_ripe(value, *ms); };
+  const query::StreamsStateFilter filter{std::move(in.keys), in.key_prefix, bytes_max, in.ripe_at_or_before};
   const auto rows = reads.state(request.tenant, *query, *pid, filter);
   if (!rows && rows.error() == query::StreamsStateError::not_found) co_return not_found("not found");
   if (!rows)

@@ -213,7 +213,7 @@ void Table::put(BytesView key, BytesView value, std::uint64_t checksum) {
   }
   block->insert(position.index, key, value, checksum, generation_);
   ++rows_;
-  dirty_.add(key);
+  if (generation_ != Mark::clean) dirty_.add(key);
   dirty_value_bytes_ += value.size();
 }
 
@@ -310,10 +310,10 @@ void Table::shrink(Location at) {
   blocks_.erase(successor);
 }
 
-void Table::scan(BytesView prefix, BytesView from, const VisitRow& visit) const {
+void Table::scan(BytesView prefix, BytesView from, const VisitRow& visit, std::size_t skipped) const {
   const BytesView start = std::max(prefix, from);
   Location at = blocks_.find(start);
-  std::size_t index = blocks_.block(at).find(start).index;
+  std::size_t index = blocks_.block(at).find(start).index + std::min(skipped, rows_);
   Bytes key;
   do {
     const Block& block = blocks_.block(at);
@@ -321,8 +321,16 @@ void Table::scan(BytesView prefix, BytesView from, const VisitRow& visit) const 
       block.key_at(index, key);
       if (!key.starts_with(prefix) || !visit(key, {block.value_at(index), block.checksum_at(index)})) return;
     }
-    index = 0;
+    index -= block.count();
   } while (blocks_.next(at));
+}
+
+std::size_t Table::count(BytesView from, BytesView end) const {
+  if (end <= from) return 0;
+  const Location first = blocks_.find(from), last = blocks_.find(end);
+  std::size_t rows = blocks_.block(last).find(end).index;
+  for (Location at = first; at != last; blocks_.next(at)) rows += blocks_.block(at).count();
+  return rows - blocks_.block(first).find(from).index;
 }
 
 std::optional<View::Row> Table::last_at_or_below(BytesView prefix, BytesView to) const {

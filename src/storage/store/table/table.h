@@ -97,6 +97,10 @@ class KeyList {
 // continue; if a write reaches such a row before it is copied, the old value is saved first.
 class Table {
  public:
+  enum class Changes : bool { ignored, tracked };
+  explicit Table(Changes changes) : generation_(changes == Changes::tracked ? Mark::odd : Mark::clean) {}
+  Table() = default;
+
   struct RowRef {
     BytesView value;  // points into the table, and is valid until the table changes
     std::uint64_t checksum = 0;
@@ -106,9 +110,11 @@ class Table {
   void put(BytesView key, BytesView value, std::uint64_t checksum);
   bool erase(BytesView key);
   // scan() visits the rows whose key starts with `prefix` and is >= `from`, with their checksums, in key
-  // order until `visit` returns false.
+  // order until `visit` returns false. It passes over the first `skipped` of them by whole blocks.
   using VisitRow = FunctionRef<bool(BytesView key, const RowRef& row)>;
-  void scan(BytesView prefix, BytesView from, const VisitRow& visit) const;
+  void scan(BytesView prefix, BytesView from, const VisitRow& visit, std::size_t skipped = 0) const;
+  // Returns the number of keys from `from` on and before `end`, by whole blocks.
+  std::size_t count(BytesView from, BytesView end) const;
   std::optional<View::Row> last_at_or_below(BytesView prefix, BytesView to) const;
   std::size_t rows() const { return rows_; }
   std::size_t value_bytes() const { return value_bytes_; }
@@ -149,8 +155,8 @@ class Table {
 
   BlockIndex blocks_;
   std::size_t rows_ = 0, value_bytes_ = 0, dirty_value_bytes_ = 0;
-  Mark generation_ = Mark::odd;
-  KeyList dirty_;  // keys changed since the last checkpoint began
+  Mark generation_ = Mark::odd;  // clean if changes are ignored
+  KeyList dirty_;                // keys changed since the last checkpoint began
   // The old values of rows that were overwritten or erased before the checkpoint in progress had copied them.
   std::map<Bytes, SavedRow, std::less<>> saved_;
   SavedRow taken_;
