@@ -15,6 +15,7 @@
 #include <type_traits>
 #include <vector>
 
+#include "lake/parquet/bytes_stream.h"
 #include "lake/plain_file.h"
 #include "lake/typed/cell.h"
 
@@ -30,20 +31,6 @@ struct PlainFormat {
   std::shared_ptr<parquet::schema::GroupNode> root;
   parquet::SchemaDescriptor leaves;
   std::shared_ptr<parquet::WriterProperties> properties;
-};
-
-// Unlike Arrow's buffer, its content can be moved into a request.
-struct BytesStream final : arrow::io::OutputStream {
-  using OutputStream::Write;
-  arrow::Status Write(const void* data, std::int64_t size) override {
-    content.append(static_cast<const char*>(data), static_cast<std::size_t>(size));
-    return {};
-  }
-  arrow::Result<std::int64_t> Tell() const override { return std::ssize(content); }
-  arrow::Status Close() override { return {}; }
-  bool closed() const override { return false; }
-
-  Bytes content;
 };
 
 std::unique_ptr<parquet::ParquetFileReader> open_plain_file(BytesView file);

@@ -1,6 +1,5 @@
 // Turns records into rows and decides where batches and row groups end (docs/formats/lake.md, "Parquet").
 // Those boundaries depend on the records alone, which makes the output deterministic.
-#include <arrow/io/interfaces.h>
 #include <arrow/memory_pool.h>
 #include <arrow/util/key_value_metadata.h>
 #include <fmt/format.h>
@@ -18,12 +17,12 @@
 
 #include "base/invariant.h"
 #include "base/time_units.h"
-#include "lake/detail/object_capacity.h"
 #include "lake/detail/parquet_limits.h"
 #include "lake/detail/record_rules.h"
 #include "lake/detail/writers.h"
 #include "lake/detail/zstd_parameters.h"
 #include "lake/parquet/bounds.h"
+#include "lake/parquet/bytes_stream.h"
 #include "lake/parquet/exceptions.h"
 #include "lake/parquet/headers.h"
 #include "lake/parquet/schema.h"
@@ -33,26 +32,6 @@
 
 namespace queen::lake {
 namespace {
-
-// Writes to Bytes, which saves a copy of the finished object.
-class BytesStream final : public arrow::io::OutputStream {
- public:
-  using arrow::io::OutputStream::Write;
-  arrow::Status Write(const void* data, std::int64_t size) override {
-    reserve_for(bytes_, static_cast<std::size_t>(size));
-    bytes_.append(static_cast<const char*>(data), static_cast<std::size_t>(size));
-    return arrow::Status::OK();
-  }
-  arrow::Result<std::int64_t> Tell() const override { return static_cast<std::int64_t>(bytes_.size()); }
-  arrow::Status Close() override { return arrow::Status::OK(); }
-  bool closed() const override { return false; }
-  std::size_t size() const { return bytes_.size(); }
-  void reserve(std::size_t size) { bytes_.reserve(size); }
-  Bytes take() { return std::move(bytes_); }
-
- private:
-  Bytes bytes_{kMagic};
-};
 
 bool is_typed_column(const parquet::ColumnDescriptor& column) {
   return is_typed_field_id(column.schema_node()->field_id());
@@ -128,19 +107,39 @@ std::unique_ptr<parquet::PageWriter> make_page_writer(std::shared_ptr<BytesStrea
                                    properties.page_checksum_enabled(), nullptr, nullptr, options);
 }
 
+// A *blank* is a NULL with both levels 0. Most cells of a wide table are blanks, so they are only counted.
+struct BatchCell {
+  std::uint32_t blanks_before = 0;
+  std::int16_t definition = 0, repetition = 0;
+  Cell value = {};
+};
+
 // The cells of one leaf in a batch of rows.
-using ColumnCells = std::span<const LeafCell>;
+struct ColumnCells {
+  std::span<const BatchCell> cells;
+  std::size_t count = 0;  // with the blanks, also those after the last cell
+};
+
+struct LeafInBatch {
+  std::vector<BatchCell> cells;
+  std::uint32_t rows = 0;    // through that of the last cell
+  std::uint32_t blanks = 0;  // in those rows
+
+  ColumnCells in_batch_of(std::uint32_t all_rows) const {
+    return {cells, cells.size() + blanks + all_rows - rows};
+  }
+};
 
 // A copy of the cells of one string column. Not movable, because they borrow from `text`.
 struct StringBatch {
-  explicit StringBatch(ColumnCells from) : cells(from.begin(), from.end()) {
+  explicit StringBatch(ColumnCells from) : cells(std::from_range, from.cells), count(from.count) {
     std::size_t text_bytes = 0;
-    for (const LeafCell& cell : cells)
+    for (const BatchCell& cell : cells)
       if (const auto* value = std::get_if<BytesView>(&cell.value)) text_bytes += value->size();
 
     text.resize(text_bytes);
     char* copy = text.data();
-    for (LeafCell& cell : cells)
+    for (BatchCell& cell : cells)
       if (auto* value = std::get_if<BytesView>(&cell.value)) {
         *value = {copy, value->copy(copy, value->size())};
         copy += value->size();
@@ -148,9 +147,10 @@ struct StringBatch {
   }
   StringBatch(const StringBatch&) = delete;
 
-  std::size_t bytes() const { return sizeof *this + text.size() + cells.size() * sizeof(LeafCell); }
+  std::size_t bytes() const { return sizeof *this + text.size() + cells.size() * sizeof(BatchCell); }
 
-  std::vector<LeafCell> cells;
+  std::vector<BatchCell> cells;
+  std::size_t count;
   Bytes text;
 };
 
@@ -193,12 +193,12 @@ class ChunkWriter {
   // The cells of both leaves hold all the headers of their row.
   void encode_headers(ColumnCells cells) {
     std::vector<MessageHeaders> rows;
-    for (const LeafCell& cell : cells) rows.push_back({std::get<BytesView>(cell.value)});
+    for (const BatchCell& cell : cells.cells) rows.push_back({std::get<BytesView>(cell.value)});
     write_headers(*writer_, rows);
   }
 
   void encode_deferred() {
-    for (const StringBatch& batch : deferred_) encode(batch.cells);
+    for (const StringBatch& batch : deferred_) encode({batch.cells, batch.count});
     deferred_.clear();
     deferred_bytes_ = 0;
   }
@@ -229,23 +229,24 @@ class ChunkWriter {
 
   template <class Writer, class Value, class Convert = std::identity>
   void write_as(ColumnCells cells, const Convert& to_parquet = {}) {
-    const auto values = std::make_unique<typename Writer::T[]>(cells.size());
-    std::vector<std::int16_t> levels(2 * cells.size());
+    const auto values = std::make_unique<typename Writer::T[]>(cells.cells.size());
+    std::vector<std::int16_t> levels(2 * cells.count);
     std::int16_t* const definitions = levels.data();
-    std::int16_t* const repetitions = levels.data() + cells.size();
+    std::int16_t* const repetitions = levels.data() + cells.count;
     std::size_t count = 0;
-    for (std::size_t i = 0; i < cells.size(); ++i) {
-      definitions[i] = cells[i].definition;
-      repetitions[i] = cells[i].repetition;
-      if (!is_null(cells[i].value)) values[count++] = to_parquet(std::get<Value>(cells[i].value));
+    for (std::size_t at = 0; const BatchCell& cell : cells.cells) {
+      at += cell.blanks_before;
+      definitions[at] = cell.definition;
+      repetitions[at++] = cell.repetition;
+      if (!is_null(cell.value)) values[count++] = to_parquet(std::get<Value>(cell.value));
     }
 
     if constexpr (std::is_floating_point_v<Value>)
       has_nan_ = has_nan_ ||
                  std::any_of(values.get(), values.get() + count, [](Value one) { return std::isnan(one); });
-    nulls_ += static_cast<std::int64_t>(cells.size() - count);
+    nulls_ += static_cast<std::int64_t>(cells.count - count);
     const bool repeated = metadata_.descr()->max_repetition_level() > 0;
-    static_cast<Writer&>(*writer_).WriteBatch(std::ssize(cells), definitions,
+    static_cast<Writer&>(*writer_).WriteBatch(static_cast<std::int64_t>(cells.count), definitions,
                                               repeated ? repetitions : nullptr, values.get());
   }
 
@@ -282,7 +283,8 @@ class FileEncoder {
   FileEncoder(Codec codec, Origin origin, const Columns& columns, MessageColumns message_columns,
               const ParquetLayout& layout)
       : origin_(std::move(origin)), columns_(columns) {
-    file_->reserve(layout.expected_bytes);
+    file_->content.reserve(layout.expected_bytes);
+    file_->content += kMagic;
     schema_.Init(make_schema(columns, message_columns, layout.identity_columns));
     properties_ = writer_properties(codec, origin_, schema_, layout);
     metadata_ = parquet::FileMetaDataBuilder::Make(&schema_, properties_);
@@ -290,9 +292,8 @@ class FileEncoder {
 
   std::size_t leaves() const { return static_cast<std::size_t>(schema_.num_columns()); }
 
-  // Appends rows to the open row group, or to a new one. `leaves` has the cells of each leaf for at least one
-  // row, and is borrowed until return.
-  void write_batch(std::span<const std::vector<LeafCell>> leaves) {
+  // Appends rows to the open row group, or to a new one. `leaves` is borrowed until return.
+  void write_batch(std::span<const LeafInBatch> leaves, std::uint32_t rows) {
     if (group_ == nullptr) {
       if (closed_groups_ == kRowGroupsMax)
         throw parquet::ParquetException("an object has at most ", kRowGroupsMax, " row groups");
@@ -301,8 +302,8 @@ class FileEncoder {
       while (chunks_.size() < leaves.size())
         chunks_.emplace_back(file_, *properties_, *group_->NextColumnChunk(), effort_, may_defer);
     }
-    for (std::size_t i = 0; i < leaves.size(); ++i) chunks_[i].write(leaves[i]);
-    group_rows_ += std::ssize(leaves.front());
+    for (std::size_t i = 0; i < leaves.size(); ++i) chunks_[i].write(leaves[i].in_batch_of(rows));
+    group_rows_ += rows;
   }
 
   // Does nothing if no row group is open.
@@ -318,7 +319,7 @@ class FileEncoder {
   // Applies to the row groups that are opened afterwards.
   void set_effort(Effort effort) { effort_ = effort; }
   int closed_groups() const { return closed_groups_; }
-  std::uint64_t bytes() const { return file_->size(); }
+  std::uint64_t bytes() const { return file_->content.size(); }
 
   // Closes the row group and returns the file.
   Bytes finish() {
@@ -331,7 +332,7 @@ class FileEncoder {
     }
     if (!columns_.empty() || columns_.is_tree()) keys->Append(kColumnsKey, encode_columns(columns_));
     parquet::WriteFileMetaData(*metadata_->Finish(keys), file_.get());
-    return file_->take();
+    return std::move(file_->content);
   }
 
  private:
@@ -364,23 +365,32 @@ class Batcher {
       layout_.bytes *= static_cast<std::uint64_t>(std::min(width_, kLookupGroupGrowthMax));
   }
 
+  // A leaf without a cell in `row` gets a blank.
   void add(std::span<const LeafCell> row) {
-    const std::uint64_t bytes = bytes_of(row);
+    const auto further_cells = static_cast<std::size_t>(std::ranges::count_if(row, &LeafCell::repetition));
+    const std::size_t blanks = leaves_.size() - (row.size() - further_cells);
+    const std::uint64_t bytes = bytes_of(row) + blanks * null_bytes_;
     const bool group_full = group_.rows == layout_.rows || group_.bytes + bytes > layout_.bytes ||
                             group_.further_cells >= kRowGroupFurtherCellsMax;
     if (group_full) close_row_group();
     ++group_.rows;
     group_.bytes += bytes;
-    group_.further_cells += row.size() - leaves_.size();
+    group_.further_cells += further_cells;
 
     // A row that is larger than a batch is written alone, so its strings need no copy.
     if (batch_bytes_ + bytes > kBatchBytesMax) flush();
     const bool alone = bytes > kBatchBytesMax;
     batch_bytes_ += bytes;
     for (const LeafCell& cell : row) {
-      auto* text = std::get_if<BytesView>(&leaves_[cell.leaf].emplace_back(cell).value);
-      if (text != nullptr && !alone) *text = copy_of(*text);
+      LeafInBatch& leaf = leaves_[cell.leaf];
+      const std::uint32_t skipped = cell.repetition == 0 ? batch_rows_ - leaf.rows : 0;
+      leaf.blanks += skipped;
+      leaf.rows = batch_rows_ + 1;
+
+      Cell& value = leaf.cells.emplace_back(skipped, cell.definition, cell.repetition, cell.value).value;
+      if (auto* text = std::get_if<BytesView>(&value); text != nullptr && !alone) *text = copy_of(*text);
     }
+    ++batch_rows_;
     if (alone) flush();
   }
 
@@ -411,14 +421,15 @@ class Batcher {
   }
 
   void flush() {
-    if (leaves_.front().empty()) return;
-    file_.write_batch(leaves_);
+    if (batch_rows_ == 0) return;
+    file_.write_batch(leaves_, std::exchange(batch_rows_, 0));
 
     // Each of a thousand leaves could otherwise keep the capacity of its longest list.
     const std::size_t kept_cells = 4 * kBatchBytesMax / leaves_.size();
-    for (std::vector<LeafCell>& cells : leaves_) {
-      cells.clear();
-      if (cells.capacity() > kept_cells) cells.shrink_to_fit();
+    for (LeafInBatch& leaf : leaves_) {
+      leaf.rows = leaf.blanks = 0;
+      leaf.cells.clear();
+      if (leaf.cells.capacity() > kept_cells) leaf.cells.shrink_to_fit();
     }
     string_bytes_ = 0;
     batch_bytes_ = 0;
@@ -445,7 +456,8 @@ class Batcher {
   const std::uint64_t null_bytes_;
   GroupSize group_;
   std::uint64_t batch_bytes_ = 0;
-  std::vector<std::vector<LeafCell>> leaves_;
+  std::uint32_t batch_rows_ = 0;
+  std::vector<LeafInBatch> leaves_;
   const int width_;  // 1, unless the columns are a wide tree; see kNarrowLeaves
   const std::unique_ptr<char[]> strings_ = std::make_unique_for_overwrite<char[]>(kBatchBytesMax);
   std::size_t string_bytes_ = 0;
@@ -456,7 +468,7 @@ class ParquetWriter final : public RecordWriter {
   ParquetWriter(Codec codec, Origin origin, ParquetLayout layout, const Columns& columns,
                 MessageColumns message_columns)
       : batcher_(codec, std::move(origin), columns, message_columns, layout),
-        extractor_(columns, kFixedColumns),
+        extractor_(columns, kFixedColumns, Extractor::AbsentFields::omitted),
         has_tree_(columns.is_tree()),
         message_columns_(message_columns),
         identity_columns_(layout.identity_columns) {}

@@ -39,12 +39,14 @@ RowSchemas RowSchemas::of(BytesView value, BytesView key) {
   return {id_in(value), id_in(key), body_of(value), body_of(key)};
 }
 
-Extractor::Extractor(Columns columns, std::uint32_t first_leaf)
-    : columns_(std::move(columns)), first_leaf_(first_leaf), end_leaf_(first_leaf) {
+Extractor::Extractor(Columns columns, std::uint32_t first_leaf, AbsentFields absent)
+    : columns_(std::move(columns)), first_leaf_(first_leaf), absent_(absent), end_leaf_(first_leaf) {
   root_.first_leaf = first_leaf;
   compile_fields(root_, columns_);
   root_.end_leaf = end_leaf_;
   top_values_.resize(columns_.size());
+  for (std::size_t i = 0; i < root_.fields.size(); ++i)
+    if (root_.fields[i].is_renamed()) renamed_fields_.push_back(i);
   if (!columns_.is_tree()) return;
 
   ++end_leaf_;
@@ -167,7 +169,8 @@ bool Extractor::find_top_values(BytesView payload) {
   const BytesView document = has_envelope ? value_envelope_.content() : payload;
   if (has_envelope) value_ = {.schema = value_.schema.value_or(0), .has_base64 = true};
   if (!root_.pointers->find(document)) return false;
-  for (std::size_t i = 0; i < top_values_.size(); ++i) top_values_[i] = value_of(root_, i);
+  std::ranges::copy(root_.pointers->values().first(top_values_.size()), top_values_.begin());
+  for (const std::size_t field : renamed_fields_) top_values_[field] = value_of(root_, field);
 
   if (columns_.automatic) {
     JsonScanner scanner(document);
@@ -210,7 +213,7 @@ void Extractor::find_key(BytesView key) {
 JsonValue Extractor::value_of(const Node& parent, std::size_t field) {
   const Node& node = parent.fields[field];
   JsonValue value = parent.pointers->value(field);
-  if (node.first_alias == node.end_alias && node.column->handovers.empty()) return value;
+  if (!node.is_renamed()) return value;
   if (!owns_key(parent, node, node.column->pointer)) value = {};
 
   for (std::size_t alias = node.first_alias; alias < node.end_alias; ++alias) {
@@ -282,6 +285,7 @@ void Extractor::report_other_keys(const Node& node) {
 void Extractor::emit_row(BytesView key) {
   if (!key.empty() && (expects_key_ || !key_fields_.empty())) find_key(key);
   for (std::size_t i = 0; i < top_values_.size(); ++i) {
+    if (absent_ == AbsentFields::omitted && top_values_[i].is_null()) continue;
     if (!key_fields_.empty()) part_ = std::ranges::contains(key_fields_, i) ? &key_ : &value_;
     emit_field(root_, i, top_values_[i], 0);
   }

@@ -71,16 +71,19 @@ struct RowSchemas {
 // Not thread-safe.
 class Extractor {
  public:
+  // Whether a top-level field without a value gets its cells, which are NULLs with both levels 0.
+  enum class AbsentFields : bool { emitted, omitted };
   // Requires validate_columns(columns). The leaves are numbered from `first_leaf` on.
-  explicit Extractor(Columns columns, std::uint32_t first_leaf = 0);
+  explicit Extractor(Columns columns, std::uint32_t first_leaf = 0,
+                     AbsentFields absent = AbsentFields::emitted);
   Extractor(const Extractor&) = delete;
   Extractor& operator=(const Extractor&) = delete;
 
   // How many leaves the columns have, with `_misfits`.
   std::uint32_t leaves() const { return end_leaf_ - first_leaf_; }
-  // Appends at least one cell for each leaf to `row`; those of one leaf are in order. `payload` is the
-  // untrusted text of the payload column, or empty for NULL. The cells borrow from it and, until the next
-  // call, from this object. `key` is that of key_document().
+  // Appends at least one cell to `row` for each leaf that is not omitted; those of one leaf are in order.
+  // `payload` is the untrusted text of the payload column, or empty for NULL. The cells borrow from it and,
+  // until the next call, from this object. `key` is that of key_document().
   void extract(BytesView payload, std::vector<LeafCell>& row, BytesView key = {}, RowSchemas schemas = {});
   // Like extract(). A binary value that was not decoded fits no column.
   void extract_message(const MessageTexts& message, std::vector<LeafCell>& row);
@@ -108,6 +111,8 @@ class Extractor {
     std::optional<PointerSet> pointers = {};
     // Among the pointers of the struct around it. `renamed_to` of its handovers follow the aliases.
     std::size_t first_alias = 0, end_alias = 0;
+
+    bool is_renamed() const { return first_alias != end_alias || !column->handovers.empty(); }
   };
 
   void compile_fields(Node& parent, std::span<const Column> fields);
@@ -140,9 +145,11 @@ class Extractor {
   const Columns columns_;
   const IgnoredPaths ignored_{columns_.overrides.ignored};
   const std::uint32_t first_leaf_;
+  const AbsentFields absent_;
   std::uint32_t end_leaf_;
   Node root_;
   std::vector<std::uint64_t> misfits_;
+  std::vector<std::size_t> renamed_fields_;  // the top-level ones with an alias or a handover
   // The positions of the column for the message's key, and of its successors.
   std::vector<std::size_t> key_fields_;
   // The position of the column that may have a copy of the message's key; see Announcement::key_in_payload.

@@ -30,6 +30,7 @@ class PointerSet {
   bool find(std::string_view json);
   // Returns what find() has found for one of the pointers, or `null`. It borrows from the document.
   const JsonValue& value(std::size_t column) const { return values_[column]; }
+  std::span<const JsonValue> values() const { return values_; }
   // Returns whether the document is an object, and has a member that `counts` under a key that is no column's
   // pointer. A key that is not Unicode text is passed as empty.
   bool has_other_member(FunctionRef<bool(std::string_view key, const JsonValue& value)> counts) const;
