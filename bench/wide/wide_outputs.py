@@ -4,6 +4,7 @@ import contextlib
 import random
 import resource
 import subprocess
+import time
 from collections.abc import Callable, Iterator, Sequence
 
 import servers
@@ -13,6 +14,7 @@ from wide_support import PATIENCE_SECONDS, Cost, Figure, Floor, Json, Meter, Nod
 
 LAKE_ROWS, FIELDS_IN_A_ROW = 100_000, 10
 LAKE_SETTINGS = {"QUEEN_S3_MAX_WINDOW_MS": "1000", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "86400000"}
+SMALL_WINDOW_SETTINGS = {"QUEEN_S3_MAX_WINDOW_MS": "100", "QUEEN_S3_DISCOVERY_INTERVAL_MS": "10"}
 PARTITIONS = 16
 PROGRAM_RUNS = 20
 
@@ -54,6 +56,24 @@ def lake_row_cost(node: Node, fields: int) -> Cost:
 
 def sparse_rows(node: Node, fields: int) -> Iterator[Figure]:
     yield Figure("Mirror a row with ten fields", {Floor.LAKE_ROW: 1}, lake_row_cost(node, fields), "lake")
+
+
+def small_windows(node: Node, windows: int) -> Iterator[Figure]:
+    """The last fifty, each with the few messages that keep the log's clock going."""
+
+    def push_until(window: int) -> int:
+        while True:
+            for number in range(3):
+                node.push([("p", order(number))])
+                time.sleep(0.04)
+            [queue] = node.get("/api/v1/lake")["queues"] or [{}]
+            if (last := queue.get("lastWindow")) and last["k"] >= window:
+                return int(last["k"])
+
+    first = push_until(windows - 50)
+    meter = Meter(lambda: node.server.thread_cpu_seconds(("queen-s3",)))
+    last = push_until(first + 50)
+    yield Figure("Commit a small window", {Floor.WRITE: 8}, meter.cost_of(last - first), "lake")
 
 
 def verification(node: Node, rows: int) -> Iterator[Figure]:
@@ -117,6 +137,7 @@ def postgres_sink(node: Node, rows: int) -> Iterator[Figure]:
 
 SCENARIOS = {
     "sparse-rows": Scenario(sparse_rows, 90, "columns", LAKE_SETTINGS, has_lake=True),
+    "small-windows": Scenario(small_windows, 100, "windows", SMALL_WINDOW_SETTINGS, has_lake=True),
     "verify": Scenario(verification, 4800, "rows", LAKE_SETTINGS, has_lake=True),
     "postgres-sink": Scenario(postgres_sink, 3000, "rows"),
 }

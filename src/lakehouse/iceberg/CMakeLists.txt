@@ -11,5 +11,5 @@ target_link_libraries(queen_iceberg
   PRIVATE queen_compression queen_s3 queen_rust queen_wire)
 
 if(BUILD_TESTING)
-  queen_add_unit_tests(iceberg tests/table_test.cc)
+  queen_add_unit_tests(iceberg tests/metadata_compressor_test.cc tests/table_test.cc)
 endif()

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "compression/decompress.h"
-#include "compression/gzip.h"
 #include "s3/digests.h"
 
 namespace queen::iceberg {
@@ -45,8 +44,6 @@ std::optional<std::string> key_of(std::string_view location, std::string_view bu
 }
 
 File make_file(std::string_view table, std::uint64_t snapshot, FileKind kind, Bytes content) {
-  constexpr int kGzipLevel = 6;
-  if (kind == FileKind::gzip_metadata) content = compression::gzip(content, kGzipLevel);
   std::string location =
       fmt::format("{}/metadata/{:010}-{}{}", table, snapshot, content_hash(content), extension_of(kind));
   return {std::move(location), std::move(content)};

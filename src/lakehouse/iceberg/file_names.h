@@ -22,8 +22,7 @@ struct File {
 };
 
 enum class FileKind : std::uint8_t { metadata, gzip_metadata, manifest_list, manifest };
-// Places `content` at `<table>/metadata/<snapshot>-<hash of the content>.<extension>`. For
-// `gzip_metadata`, it compresses the content first.
+// Places `content` at `<table>/metadata/<snapshot>-<hash of the content>.<extension>`.
 File make_file(std::string_view table, std::uint64_t snapshot, FileKind kind, Bytes content);
 // The snapshot that the file at this location or key was written for; nullopt for any other name, such as the
 // version hint's.

@@ -201,7 +201,9 @@ Result<SnapshotBuilder::Finished> SnapshotBuilder::finish(FileKind metadata_kind
   snapshot_.schema_id = metadata.schema_id();
   metadata.snapshots.push_back(snapshot_);
   expire_snapshots();
-  File file = make_file(metadata.location, snapshot_.id, metadata_kind, encode(metadata));
+  Bytes text =
+      metadata_kind == FileKind::gzip_metadata ? table_.compressor.compress(metadata) : encode(metadata);
+  File file = make_file(metadata.location, snapshot_.id, metadata_kind, std::move(text));
   return Finished{std::move(table_), std::move(list), std::move(file)};
 }
 

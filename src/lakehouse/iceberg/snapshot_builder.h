@@ -20,6 +20,7 @@ namespace queen::iceberg {
 struct Table {
   TableMetadata metadata;
   std::vector<ManifestFile> manifests;  // of the current snapshot, in the order of writing
+  MetadataCompressor compressor = {};
 
   // The id of the current snapshot; 0 for a new table.
   std::uint64_t snapshot_id() const { return metadata.snapshots.empty() ? 0 : metadata.snapshots.back().id; }

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <map>
+#include <ranges>
 #include <utility>
 
 #include "base/strings.h"
+#include "compression/gzip.h"
 #include "iceberg/file_names.h"
 #include "wire/json.h"
 
@@ -34,27 +36,31 @@ void write_summary(JsonWriter& json, const Snapshot& snapshot, std::string_view 
   json.name("queen.lost-records").digits(snapshot.lost_records).close('}');
 }
 
-void write_snapshots(JsonWriter& json, const std::vector<Snapshot>& snapshots) {
-  json.name("current-snapshot-id").number(snapshots.back().id);
-  json.name("refs").open('{').name("main").open('{').name("snapshot-id").number(snapshots.back().id);
-  json.name("type").text("branch").close('}').close('}');
-  json.name("snapshots").open('[');
-  std::string_view inventory;
-  for (const Snapshot& snapshot : snapshots) {
-    json.open('{').name("snapshot-id").number(snapshot.id).name("sequence-number").number(snapshot.id);
+// The two arrays with an element for each snapshot, and what follows each.
+enum class SnapshotList : bool { snapshots, log };
+constexpr std::string_view kAfterSnapshots = R"(],"snapshot-log":[)", kAfterLog = R"(],"metadata-log":[]})";
+
+// Returns the elements from `first` on and before `end`, with their leading commas.
+std::string list_text(SnapshotList list, const std::vector<Snapshot>& snapshots, std::size_t first,
+                      std::size_t end) {
+  std::string out = first > 0 && first < end ? "," : "";
+  JsonWriter json(out);
+  for (std::size_t i = first; i < end; ++i) {
+    const Snapshot& snapshot = snapshots[i];
+    json.open('{').name("snapshot-id").number(snapshot.id);
+    if (list == SnapshotList::log) {
+      json.name("timestamp-ms").number(snapshot.timestamp_ms).close('}');
+      continue;
+    }
+
+    json.name("sequence-number").number(snapshot.id);
     if (snapshot.parent_id != 0) json.name("parent-snapshot-id").number(snapshot.parent_id);
     json.name("timestamp-ms").number(snapshot.timestamp_ms).name("schema-id").number(snapshot.schema_id);
     write_summary(json.name("manifest-list").text(snapshot.manifest_list).name("summary"), snapshot,
-                  inventory);
-    inventory = snapshot.inventory;
+                  i > 0 ? std::string_view(snapshots[i - 1].inventory) : "");
     json.close('}');
   }
-  json.close(']').name("snapshot-log").open('[');
-  for (const Snapshot& snapshot : snapshots) {
-    json.open('{').name("snapshot-id").number(snapshot.id);
-    json.name("timestamp-ms").number(snapshot.timestamp_ms).close('}');
-  }
-  json.close(']');
+  return out;
 }
 
 // Returns the schemas that a snapshot still refers to, and the current one last.
@@ -224,7 +230,9 @@ std::size_t TableMetadata::schema_bytes() const {
   return bytes;
 }
 
-std::string encode(const TableMetadata& metadata) {
+namespace {
+
+std::string text_before_snapshots(const TableMetadata& metadata) {
   std::string out;
   JsonWriter json(out);
   const Snapshot& current = metadata.snapshots.back();
@@ -239,9 +247,56 @@ std::string encode(const TableMetadata& metadata) {
       .text(metadata.plain_schema ? encode_name_mapping(*metadata.plain_schema)
                                   : encode_name_mapping(metadata.fields, metadata.schema_id()));
   json.name("queen.windows-omitted").digits(metadata.windows_omitted).close('}');
-  write_snapshots(json, metadata.snapshots);
-  json.name("metadata-log").raw("[]").close('}');
+  json.name("current-snapshot-id").number(current.id);
+  json.name("refs").open('{').name("main").open('{').name("snapshot-id").number(current.id);
+  json.name("type").text("branch").close('}').close('}');
+  json.name("snapshots").open('[');
   return out;
+}
+
+}  // namespace
+
+std::string encode(const TableMetadata& metadata) {
+  const std::vector<Snapshot>& all = metadata.snapshots;
+  std::string out = text_before_snapshots(metadata);
+  out.append(list_text(SnapshotList::snapshots, all, 0, all.size())).append(kAfterSnapshots);
+  return out.append(list_text(SnapshotList::log, all, 0, all.size())).append(kAfterLog);
+}
+
+struct MetadataCompressor::Run {
+  compression::GzipPiece snapshots, log;
+};
+
+Bytes MetadataCompressor::compress(const TableMetadata& metadata) {
+  constexpr int kRunBits = 5, kGzipLevel = 6;
+  const std::vector<Snapshot>& all = metadata.snapshots;
+  const auto piece_of = [](const std::string& text) { return compression::GzipPiece::of(text, kGzipLevel); };
+
+  // The inner runs are those from starts.front() on and before starts.back().
+  std::vector<std::size_t> starts;
+  for (std::size_t i = 1; i < all.size(); ++i)
+    if (all[i].id >> kRunBits != all[i - 1].id >> kRunBits) starts.push_back(i);
+  const std::map<std::uint64_t, std::shared_ptr<const Run>> known = std::exchange(runs_, {});
+  if (starts.size() < 2) return compression::gzip(encode(metadata), kGzipLevel);
+
+  for (const auto [first, end] : starts | std::views::pairwise) {
+    const auto found = known.find(all[first].id);
+    runs_[all[first].id] =
+        found != known.end()
+            ? found->second
+            : std::make_shared<Run>(piece_of(list_text(SnapshotList::snapshots, all, first, end)),
+                                    piece_of(list_text(SnapshotList::log, all, first, end)));
+  }
+
+  const auto head = [&](SnapshotList list) { return list_text(list, all, 0, starts.front()); };
+  const auto tail = [&](SnapshotList list) { return list_text(list, all, starts.back(), all.size()); };
+  compression::GzipJoiner gzip;
+  gzip.add(piece_of(text_before_snapshots(metadata) + head(SnapshotList::snapshots)));
+  for (const auto& [id, run] : runs_) gzip.add(run->snapshots);
+  gzip.add(piece_of(tail(SnapshotList::snapshots).append(kAfterSnapshots) + head(SnapshotList::log)));
+  for (const auto& [id, run] : runs_) gzip.add(run->log);
+  gzip.add(piece_of(tail(SnapshotList::log).append(kAfterLog)));
+  return std::move(gzip).finish();
 }
 
 Result<TableMetadata> parse_table_metadata(BytesView content, std::uint64_t bytes_max) {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <map>
+#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -70,6 +71,22 @@ struct TableMetadata {
 
 // Requires a snapshot.
 std::string encode(const TableMetadata& metadata);
+
+// Compresses the metadata of one table, commit after commit, in time that hardly depends on its snapshots.
+//
+// A *run* is the snapshots whose ids are equal but for the lowest bits. Snapshots only go at the front and
+// change at the back, so the text of any other run stays as it is, and is compressed once. The result depends
+// on the metadata alone.
+class MetadataCompressor {
+ public:
+  // Returns the gzip of encode().
+  Bytes compress(const TableMetadata& metadata);
+
+ private:
+  struct Run;
+  std::map<std::uint64_t, std::shared_ptr<const Run>> runs_;  // by the id of the first snapshot
+};
+
 // Parses untrusted JSON that encode() wrote, or its gzip, of up to `bytes_max` once decompressed. Errors:
 // corrupt, naming the field.
 Result<TableMetadata> parse_table_metadata(BytesView content, std::uint64_t bytes_max = kFileBytesMax);

@@ -25,6 +25,9 @@ constexpr std::int64_t kTurnPollUs = 100'000, kTurnPollUsMax = 10 * kSecondUs;
 // With more queues than this, the periodic passes of idle ones are spread over several intervals.
 constexpr std::size_t kQueuesMaintainedOnTime = 300;
 
+// So many small files slow queries down, so they are merged without waiting for the interval.
+constexpr std::uint64_t kWindowsBeforePassMax = 256;
+
 // The longest that the table of a deleted queue goes without maintenance, so that changed settings take
 // effect.
 constexpr std::int64_t kTableIdleMaxUs = 7 * (86'400 * kSecondUs);
@@ -107,6 +110,7 @@ class Maintainer::Pass {
     const AsyncSemaphore::Permit permit = co_await job_.sink.maintenance.acquire();
 
     owner_.context_.maintenance_wanted = false;
+    schedule_.passed_k = from_.pointer.k;
     if (periodic) schedule_.pass_at_us = job_.now_us() + job_.sink.node.maintenance_interval_us;
     if (Job* listed = job_.sink.shared.job) listed->ran();
     if (enabled) status().running = true;
@@ -663,6 +667,10 @@ bool Maintainer::due(const Committed& pointer) {
   if (status) {
     status->last_k = pointer.maintained_k;
     status->expired_before = pointer.expired_before;
+
+    std::uint64_t& passed_k = context_.schedule.passed_k;
+    if (passed_k == 0) passed_k = pointer.k;
+    if (pointer.k >= passed_k + kWindowsBeforePassMax) context_.maintenance_wanted = true;
   }
 
   if (passes_.running() > 0 || prepared_ || job_.interrupt.any()) return false;

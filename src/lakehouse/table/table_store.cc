@@ -207,7 +207,7 @@ Task<TableResult<StoredTable>> TableStore::write_moved(iceberg::Table table, std
   current.manifest_list = list.location;
 
   iceberg::File file = iceberg::make_file(location, current.id, iceberg::FileKind::gzip_metadata,
-                                          iceberg::encode(table.metadata));
+                                          table.compressor.compress(table.metadata));
   StoredTable stored{std::move(table), file.location};
   auto written = co_await upload(std::move(list), kAvroContentType);
   if (written) written = co_await upload(std::move(file), kMetadataContentType);

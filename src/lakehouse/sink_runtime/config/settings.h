@@ -98,6 +98,10 @@ struct NodeSettings {
   std::int64_t safe_guard_us = 5'000'000;
   std::int64_t redo_wait_us = 90'000'000;
   std::int64_t lease_ttl_us = 30'000'000;
+  // No other node can take a queue over, so the leases of queues may last long, and one under another name is
+  // this node's from before a restart.
+  bool is_only_owner = false;
+  std::int64_t queue_lease_ttl_us() const { return is_only_owner ? 120'000'000 : lease_ttl_us; }
   std::uint64_t multipart_threshold_bytes = 64ULL << 20;
   std::uint64_t checkpoint_every = 20;
   std::int64_t maintenance_interval_us = 300'000'000;

@@ -88,7 +88,7 @@ struct SinkContext {
   std::size_t nodes = 1;   // number of nodes that run this sink
   std::size_t queues = 0;  // number of queues that the sink copies, without those known not to exist
   LogRateLimiter limit;
-  LeaseRenewer renewer{calls, node.lease_ttl_us, log};
+  LeaseRenewer renewer{calls, node.queue_lease_ttl_us(), log};
   // Set while the broker reports its changes, so that queues may sleep (mirror/run/idle_wait.h).
   std::optional<QuietTime> quiet = {};
   std::size_t polling_queues = 0;  // those that are idle, but not asleep
@@ -173,6 +173,8 @@ struct [[nodiscard]] JobResult : std::expected<T, RunStop> {
 struct MaintenanceSchedule {
   // Monotonic times of the next periodic maintenance, and of the next check for an operator's request.
   std::int64_t pass_at_us = 0, poll_at_us = 0;
+  // The last commit before the last pass that looked for work, or else the first that this node has seen.
+  std::uint64_t passed_k = 0;
   // The version of the KV row with the operator's requests for the table, as last read, and whether the lake
   // then had all records from before that row was written. A change in either starts maintenance.
   std::pair<std::uint64_t, bool> policy = {};
