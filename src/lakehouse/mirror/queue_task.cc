@@ -54,8 +54,9 @@ Task<void> QueueTask::ownership_loop() {
     Lease lease(sink.calls,
                 {.key = lease_key(sink.unit.sink, context_.queue),
                  .instance = sink.node.instance,
-                 .incarnation = make_incarnation(sink.random)},
-                sink.node.lease_ttl_us, context_.log);
+                 .incarnation = make_incarnation(sink.random),
+                 .has_any_instance = sink.node.is_only_owner},
+                sink.node.queue_lease_ttl_us(), context_.log);
 
     const bool taken = co_await acquire(lease);
     if (!taken) break;

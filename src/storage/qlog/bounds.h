@@ -25,7 +25,7 @@ struct Bounds {
   // three bounds let it keep up with a slow writer.
   //
   // How many logs a reclaim pass visits; most have no sealed file. The next pass resumes where it stopped.
-  Bound<std::size_t> reclaim_logs{4'096, AtLeast{4}};
+  Bound<std::size_t> reclaim_logs{256, AtLeast{4}};
   // How many log files one pass of space reclamation examines, and how many it unlinks.
   Bound<std::uint32_t> reclaim_files{256, AtLeast{16}};
   // How many partitions one pass of space reclamation looks up in the store, to learn which records of a file
@@ -37,7 +37,7 @@ struct Bounds {
 
   // How many logs one call of DirectoryBuilder::pass() checks for files that need a second-level index. The
   // next call resumes where the previous one stopped.
-  Bound<std::size_t> directory_logs{4'096, AtLeast{1}};
+  Bound<std::size_t> directory_logs{256, AtLeast{1}};
   // How many consecutive sealed files must accumulate before a directory file (an index over many files) is
   // built for them. Until then, a lookup searches them one by one.
   Bound<std::size_t> uncovered_files{16, AtLeast{2}};

@@ -66,7 +66,7 @@ struct SinkSupervisor::Instance {
              .claims = {},
              .rebalancer = Rebalancer(parts.node.lease_ttl_us),
              .limit = {},
-             .renewer = LeaseRenewer(urgent_calls, parts.node.lease_ttl_us, log)},
+             .renewer = LeaseRenewer(urgent_calls, parts.node.queue_lease_ttl_us(), log)},
         unit(sink) {}
 
   static BrokerCalls::OnKv kv_observer(const SupervisorParts& parts, StatusBoard& board) {

@@ -592,7 +592,7 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
     out.node.discovery_interval_us = 250 * kMsUs;
     out.node.safe_guard_us = 0;
     // A window of records is closed only when the log's clock has passed its end. On an idle node only the
-    // refresh of the sink's lease advances that clock, so a short TTL makes windows close sooner.
+    // refresh of the sink's presence advances that clock, so a short TTL makes windows close sooner.
     out.node.lease_ttl_us = 9 * kSecondUs;
   }
 
@@ -605,6 +605,9 @@ SinkSettings read_settings(Reader& in, const SettingsContext& context) {
   if (out.environment) check_lake_url(in, defaults, *out.environment);
 
   out.node = read_node_settings(in, context, out.node);
+  // A node with a directory is in no cluster.
+  out.node.is_only_owner =
+      out.environment && out.environment->is_directory() && !in["QUEEN_S3_LEASE_TTL_MS"].is_set();
   return out;
 }
 

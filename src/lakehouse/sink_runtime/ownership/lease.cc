@@ -102,7 +102,7 @@ Task<CallOutcome<LeasePollResult>> Lease::poll() {
   if (!row && !found->row->expires_at) co_return out;
   out.holder = row ? row->instance : "unknown";
   out.row =
-      row && row->instance == names_.instance ? LeasePollResult::Row::mine : LeasePollResult::Row::other;
+      row && names_.has_instance(row->instance) ? LeasePollResult::Row::mine : LeasePollResult::Row::other;
   co_return out;
 }
 
@@ -126,7 +126,7 @@ Task<CallOutcome<ClaimResult>> Lease::claim() {
 
   const auto winner = parse_lease_row(result.row->value);
   if (!winner && result.row->expires_at) co_return ClaimResult{.taken = false, .holder = "unknown"};
-  if (winner && winner->instance != names_.instance)
+  if (winner && !names_.has_instance(winner->instance))
     co_return ClaimResult{.taken = false, .holder = winner->instance};
 
   // Take the lease by overwriting its KV row, which is either left from this node's own earlier claim, or is

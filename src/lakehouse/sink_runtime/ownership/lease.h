@@ -64,6 +64,9 @@ class Lease {
     std::string key;
     std::string instance;
     std::string incarnation;
+    bool has_any_instance = false;  // see NodeSettings::is_only_owner
+
+    bool has_instance(std::string_view name) const { return has_any_instance || name == instance; }
   };
   Lease(BrokerCalls& calls, Names names, std::int64_t lease_ttl_us, Logger log);
 
