@@ -94,6 +94,33 @@ def test_a_field_takes_the_only_column_that_differs_in_case(broker, database):
     assert database.sql("TABLE t ORDER BY n") == [(1, 7, None, None), (2, 8, None, 2), (3, None, None, None)]
 
 
+def test_upserts_with_optional_fields_share_a_statement_and_leave_the_other_columns(broker, database):
+    database.sql("""
+        CREATE TABLE t (id int PRIMARY KEY, a int, b text NOT NULL DEFAULT 'default', c int[]);
+        INSERT INTO t SELECT n, 0, 'old', '{0}' FROM generate_series(1, 4) n;
+        CREATE TABLE statements (n serial);
+        CREATE FUNCTION note() RETURNS trigger AS 'BEGIN INSERT INTO statements DEFAULT VALUES; RETURN NULL; END'
+            LANGUAGE plpgsql;
+        CREATE TRIGGER note AFTER INSERT ON t EXECUTE FUNCTION note()""")
+    fields = [{}, {"a": None}, {"b": "new", "c": [1]}, {"a": 1, "c": None}]
+    push(broker, "q", *({"id": n + 1, **fields[n % 4]} for n in range(8)))
+    start_sink(broker, database, table="t", mode="upsert")
+
+    wait_drained(broker)
+    assert database.sql("TABLE t ORDER BY id") == [
+        (1, 0, "old", [0]),
+        (2, None, "old", [0]),
+        (3, 0, "new", [1]),
+        (4, 1, "old", None),
+        (5, None, "default", None),
+        (6, None, "default", None),
+        (7, None, "new", [1]),
+        (8, 1, "default", None),
+    ]
+    has_merge = int(database.sql("SHOW server_version_num")[0][0]) >= 150000
+    assert database.sql("SELECT count(*) FROM statements") == [(1 if has_merge else 8,)]
+
+
 @full
 def test_cdc_leaves_generated_columns_to_the_target_even_in_its_key(broker, database):
     database.sql("""

@@ -4,6 +4,7 @@
 #include <fmt/ranges.h>
 
 #include <algorithm>
+#include <ranges>
 
 namespace queen::postgres {
 namespace {
@@ -72,17 +73,34 @@ void ChangeStatements::add_to_set(RowChange::Action action, const ColumnValues& 
   SqlRow key;
   for (const std::size_t column : table_.key) key.push_back(values.at(column));
 
-  const bool has_columns = std::ranges::equal(columns_, values, {}, {}, &ColumnValues::value_type::first);
-  if (action != action_ || !has_columns || keys_.contains(key)) {
+  // The time to plan a statement grows with its clauses.
+  constexpr std::size_t kMergedShapesMax = 32;
+  const std::size_t shapes_max =
+      action == RowChange::Action::upsert && table_.has_merge ? kMergedShapesMax : 1;
+  const auto is_its = [&values](const Shape& shape) {
+    return std::ranges::equal(shape, values | std::views::keys);
+  };
+  auto shape = static_cast<std::size_t>(std::ranges::find_if(shapes_, is_its) - shapes_.begin());
+  if (action != action_ || shape >= shapes_max || keys_.contains(key)) {
     end_set();
     action_ = action;
-    for (const auto& [column, value] : values) columns_.push_back(column);
-    arrays_.resize(columns_.size());
+    shape = 0;
   }
 
+  if (shape == shapes_.size()) {
+    shapes_.emplace_back(std::from_range, values | std::views::keys);
+    for (const std::size_t column : shapes_.back())
+      if (const auto [array, is_new] = arrays_.try_emplace(column); is_new)
+        for (std::size_t row = 0; row < rows_; ++row) array->second.add(SqlValue());
+  }
+
+  static const SqlValue kAbsent;
+  auto value = values.begin();
+  for (auto& [column, array] : arrays_)
+    array.add(value != values.end() && value->first == column ? (value++)->second : kAbsent);
+  shape_of_rows_.add(std::to_string(shape));
   if (!key.empty()) keys_.insert(std::move(key));
-  auto array = arrays_.begin();
-  for (const auto& [column, value] : values) (array++)->add(value);
+  ++rows_;
 }
 
 // Gives the row its new key, and keeps the columns that the event lacks.
@@ -121,13 +139,16 @@ void ChangeStatements::move_row(const RowChange& change) {
 }
 
 void ChangeStatements::end_set() {
-  if (columns_.empty()) return;
+  if (rows_ == 0) return;
 
   Statement statement{.sql = set_sql()};
-  for (ArrayParameter& array : arrays_) statement.parameters.emplace_back(array.take());
+  for (auto& [column, array] : arrays_) statement.parameters.emplace_back(array.take());
+  if (std::string shapes = shape_of_rows_.take(); shapes_.size() > 1)
+    statement.parameters.emplace_back(std::move(shapes));
   emit(std::move(statement));
 
-  columns_.clear();
+  rows_ = 0;
+  shapes_.clear();
   arrays_.clear();
   keys_.clear();
 }
@@ -137,14 +158,13 @@ void ChangeStatements::emit(Statement statement) {
   statements_.push_back(std::move(statement));
 }
 
-std::vector<std::size_t> ChangeStatements::written_columns() const {
-  std::vector<std::size_t> written = columns_;
-  std::erase_if(written, [&](std::size_t column) { return table_.columns[column].is_generated; });
-  return written;
+ChangeStatements::Shape ChangeStatements::written_columns(Shape shape) const {
+  std::erase_if(shape, [&](std::size_t column) { return table_.columns[column].is_generated; });
+  return shape;
 }
 
-std::string ChangeStatements::assignments() const {
-  std::vector<std::size_t> changed = written_columns();
+std::string ChangeStatements::assignments(const Shape& shape) const {
+  std::vector<std::size_t> changed = written_columns(shape);
   std::erase_if(changed, [&](std::size_t column) {
     return table_.columns[column].always_identity || std::ranges::binary_search(table_.key, column);
   });
@@ -159,19 +179,21 @@ std::string ChangeStatements::same_key() const {
   });
 }
 
-std::string ChangeStatements::insert_head() const {
+std::string ChangeStatements::insert_head(const Shape& shape) const {
   const auto name_of = [&](std::size_t column) { return quote_identifier(table_.columns[column].name); };
-  return fmt::format("({}) OVERRIDING SYSTEM VALUE", join_columns(written_columns(), ", ", name_of));
+  return fmt::format("({}) OVERRIDING SYSTEM VALUE", join_columns(written_columns(shape), ", ", name_of));
 }
 
-std::string ChangeStatements::inserted_values() const {
-  return join_columns(written_columns(), ", ",
+std::string ChangeStatements::inserted_values(const Shape& shape) const {
+  return join_columns(written_columns(shape), ", ",
                       [](std::size_t column) { return fmt::format("s.c{}", column); });
 }
 
-// The changes become the relation `s`, with the columns c0, c1 and so on, and their number in `place`.
+// The changes become the relation `s`, with the columns c0, c1 and so on, their number in `place`
+// and, if there are several, their `shape`.
 std::string ChangeStatements::rows_sql() const {
-  const auto list = [&](const auto& text_of) { return join_columns(columns_, ", ", text_of); };
+  const Shape columns(std::from_range, arrays_ | std::views::keys);
+  const auto list = [&](const auto& text_of) { return join_columns(columns, ", ", text_of); };
   std::size_t parameter = 0;
   const std::string arrays =
       list([&](std::size_t) { return fmt::format("unnest(${}::text[])", ++parameter); });
@@ -180,8 +202,10 @@ std::string ChangeStatements::rows_sql() const {
     return fmt::format("{} AS c{}", cast_to_column(fmt::format("c{}", column), table_.columns[column]),
                        column);
   });
-  return fmt::format("SELECT {}, place FROM ROWS FROM ({}) WITH ORDINALITY AS u({}, place)", casts, arrays,
-                     aliases);
+  const bool has_shapes = shapes_.size() > 1;
+  return fmt::format("SELECT {0}{3}, place FROM ROWS FROM ({1}{4}) WITH ORDINALITY AS u({2}{3}, place)",
+                     casts, arrays, aliases, has_shapes ? ", shape" : "",
+                     has_shapes ? fmt::format(", unnest(${}::int[])", parameter + 1) : "");
 }
 
 // ON CONFLICT is not used, since it checks NOT NULL on the columns that a message leaves out, even if it then
@@ -189,30 +213,38 @@ std::string ChangeStatements::rows_sql() const {
 std::string ChangeStatements::set_sql() const {
   const std::string name = table_.own_rows();
   if (action_ == RowChange::Action::insert)
-    return fmt::format("INSERT INTO {} {} SELECT {} FROM ({}) AS s", quote_table(table_.name), insert_head(),
-                       inserted_values(), rows_sql());
+    return fmt::format("INSERT INTO {} {} SELECT {} FROM ({}) AS s", quote_table(table_.name),
+                       insert_head(shapes_.front()), inserted_values(shapes_.front()), rows_sql());
   if (action_ == RowChange::Action::remove)
     return fmt::format("DELETE FROM {} AS t USING ({}) AS s WHERE {}", name, rows_sql(), same_key());
 
-  const std::string changed = assignments();
+  const std::string changed = assignments(shapes_.front());
   if (action_ == RowChange::Action::update && changed.empty()) return rows_sql();
   if (action_ == RowChange::Action::update)
     return fmt::format("UPDATE {} AS t SET {} FROM ({}) AS s WHERE {}", name, changed, rows_sql(),
                        same_key());
 
-  if (!table_.has_merge) return upsert_without_merge();
-  return fmt::format(
-      "MERGE INTO {} AS t USING ({}) AS s ON {} WHEN MATCHED THEN {} WHEN NOT MATCHED THEN INSERT {} VALUES "
-      "({})",
-      name, rows_sql(), same_key(), changed.empty() ? "DO NOTHING" : "UPDATE SET " + changed, insert_head(),
-      inserted_values());
+  return table_.has_merge ? merge_sql() : upsert_without_merge();
+}
+
+std::string ChangeStatements::merge_sql() const {
+  std::string sql =
+      fmt::format("MERGE INTO {} AS t USING ({}) AS s ON {}", table_.own_rows(), rows_sql(), same_key());
+  for (std::size_t i = 0; i < shapes_.size(); ++i) {
+    const std::string changed = assignments(shapes_[i]);
+    sql += fmt::format(" WHEN MATCHED{0} THEN {1} WHEN NOT MATCHED{0} THEN INSERT {2} VALUES ({3})",
+                       shapes_.size() > 1 ? fmt::format(" AND s.shape = {}", i) : "",
+                       changed.empty() ? "DO NOTHING" : "UPDATE SET " + changed, insert_head(shapes_[i]),
+                       inserted_values(shapes_[i]));
+  }
+  return sql;
 }
 
 // Inserts what it has neither updated nor can lock. Both tests are needed to do what MERGE does: a trigger
 // may skip the update of a row that exists, and the statement still sees a row that another has just deleted.
 // Of two equal keys, one is updated and the other inserted, so the statement fails.
 std::string ChangeStatements::upsert_without_merge() const {
-  const std::string name = table_.own_rows(), changed = assignments();
+  const std::string name = table_.own_rows(), changed = assignments(shapes_.front());
   const std::string update =
       changed.empty()
           ? "SELECT place FROM s WHERE false"
@@ -220,7 +252,8 @@ std::string ChangeStatements::upsert_without_merge() const {
   return fmt::format(
       "WITH s AS ({0}), updated AS ({1}) INSERT INTO {6} {3} SELECT {4} FROM s "
       "WHERE s.place NOT IN (TABLE updated) AND NOT EXISTS (SELECT FROM {2} AS t WHERE {5} FOR KEY SHARE)",
-      rows_sql(), update, name, insert_head(), inserted_values(), same_key(), quote_table(table_.name));
+      rows_sql(), update, name, insert_head(shapes_.front()), inserted_values(shapes_.front()), same_key(),
+      quote_table(table_.name));
 }
 
 }  // namespace queen::postgres

@@ -2,6 +2,9 @@
 //
 // Consecutive changes with the same action and columns, and with different keys, become one statement whose
 // parameters are an array of text for each column. A statement's text thus depends only on the columns.
+//
+// Upserts may differ in their columns, their *shape*, because a MERGE can have clauses for each. So a column
+// that a message lacks keeps its value or gets its default, as it would in a statement of its own.
 #pragma once
 
 #include <set>
@@ -43,6 +46,8 @@ class ChangeStatements {
   std::vector<Statement> finish();
 
  private:
+  using Shape = std::vector<std::size_t>;  // ascending columns
+
   void add_to_set(RowChange::Action action, const ColumnValues& values);
   void move_row(const RowChange& change);
   void end_set();
@@ -50,12 +55,13 @@ class ChangeStatements {
 
   std::string set_sql() const;
   std::string rows_sql() const;
+  std::string merge_sql() const;
   std::string upsert_without_merge() const;
-  std::string insert_head() const;
-  std::string inserted_values() const;
+  std::string insert_head(const Shape& shape) const;
+  std::string inserted_values(const Shape& shape) const;
   std::string same_key() const;
-  std::string assignments() const;
-  std::vector<std::size_t> written_columns() const;
+  std::string assignments(const Shape& shape) const;
+  Shape written_columns(Shape shape) const;
 
   const TargetTable& table_;
   std::vector<Statement> statements_;
@@ -63,8 +69,10 @@ class ChangeStatements {
 
   // The changes that have no statement yet.
   RowChange::Action action_ = RowChange::Action::insert;
-  std::vector<std::size_t> columns_;
-  std::vector<ArrayParameter> arrays_;  // one for each of `columns_`
+  std::size_t rows_ = 0;
+  std::vector<Shape> shapes_;
+  std::map<std::size_t, ArrayParameter> arrays_;  // by column, for those of any shape
+  ArrayParameter shape_of_rows_;                  // positions in `shapes_`
   std::set<SqlRow> keys_;
 };
 

@@ -166,7 +166,7 @@ TEST(SinkRows, AnOldRowWithTheSameKeyIsNoKeyChange) {
   EXPECT_TRUE(change->old_key.empty());
 }
 
-TEST(SinkStatements, ASetEndsAtARepeatedKeyOtherColumnsOrAnotherAction) {
+TEST(SinkStatements, ASetEndsAtARepeatedKeyAnotherActionOrOtherColumnsOfAnUpdate) {
   const TargetTable table = table_of(SinkMode::cdc);
   ChangeStatements statements(table);
   statements.add({.action = Action::upsert, .values = {{0, "1"}, {1, "a"}}});
@@ -174,14 +174,16 @@ TEST(SinkStatements, ASetEndsAtARepeatedKeyOtherColumnsOrAnotherAction) {
   statements.add({.action = Action::upsert, .values = {{0, "1"}, {1, "b"}}});
   statements.add({.action = Action::upsert, .values = {{0, "3"}}});
   statements.add({.action = Action::update, .values = {{0, "4"}}});
+  statements.add({.action = Action::update, .values = {{0, "6"}, {1, "c"}}});
   statements.add({.action = Action::remove, .values = {{0, "5"}}});
 
   const std::vector<Statement> made = statements.finish();
   ASSERT_EQ(made.size(), 5U);
   EXPECT_THAT(made[0].parameters, ElementsAre(R"({"1","2"})", R"({"a",NULL})"));
-  EXPECT_EQ(made[1].sql, made[0].sql);
-  EXPECT_THAT(made[2].sql, HasSubstr("INSERT"));
-  EXPECT_THAT(made[3].sql, Not(HasSubstr("INSERT")));
+  EXPECT_THAT(made[1].parameters, ElementsAre(R"({"1","3"})", R"({"b",NULL})", R"({"0","1"})"));
+  EXPECT_THAT(made[1].sql, HasSubstr("WHEN MATCHED AND s.shape = 1 THEN DO NOTHING"));
+  EXPECT_THAT(made[2].sql, Not(HasSubstr("INSERT")));
+  EXPECT_THAT(made[3].sql, StartsWith("UPDATE"));
   EXPECT_THAT(made[4].sql, StartsWith("DELETE"));
 }
 
