@@ -34,6 +34,6 @@ endif()
 
 # The loader searches the libraries in order for every symbol. Protobuf's target lists about 80 that the programs do not
 # call, and they would precede the standard libraries.
-foreach(program queen queenctl)
+foreach(program queen queenctl queenctl-full)
   target_link_options(${program} PRIVATE LINKER:--as-needed)
 endforeach()

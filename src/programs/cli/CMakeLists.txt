@@ -35,7 +35,6 @@ queen_add_module(cli
   lake/broker_log.cc
   lake/commands.cc
   lake/connection.cc
-  lake/latest.cc
   lake/maintenance.cc
   lake/report.cc
   lake/restore_broker.cc
@@ -43,20 +42,19 @@ queen_add_module(cli
   lake/show.cc
   lake/sink.cc)
 target_link_libraries(queen_cli
-  PUBLIC queen_cli_framework queen_broker queen_config queen_json queen_lake queen_lake_reader queen_lake_restore
+  PUBLIC queen_cli_commands queen_broker queen_config queen_json queen_lake queen_lake_reader queen_lake_restore
     queen_lake_verify queen_s3 queen_sink_format queen_sink_runtime
   PRIVATE PkgConfig::libarchive zstd::libzstd)
 
-# The commands that call a server, and the tree of all commands.
+# The commands that only call a server.
 queen_add_module(cli_commands
   commands/access.cc
   commands/ack_batch.cc
   commands/apply.cc
   commands/bench.cc
   commands/cg.cc
+  commands/client_commands.cc
   commands/cluster.cc
-  commands/command_tree.cc
-  commands/completion.cc
   commands/config.cc
   commands/configure.cc
   commands/connector/connector.cc
@@ -64,12 +62,6 @@ queen_add_module(cli_commands
   commands/connector/report.cc
   commands/consume.cc
   commands/controls.cc
-  commands/debug.cc
-  commands/docs.cc
-  commands/doctor/advice.cc
-  commands/doctor/bucket.cc
-  commands/doctor/doctor.cc
-  commands/doctor/node.cc
   commands/kv.cc
   commands/login.cc
   commands/login_trust.cc
@@ -86,14 +78,35 @@ queen_add_module(cli_commands
   commands/seek.cc
   commands/status.cc
   commands/tail.cc
-  commands/tenant.cc)
+  commands/tenant.cc
+  lake/latest.cc)
 target_link_libraries(queen_cli_commands
-  PUBLIC queen_cli
-  PRIVATE queen_auth PkgConfig::libarchive $<COMPILE_ONLY:queen_advice> $<COMPILE_ONLY:queen_request>)
+  PUBLIC queen_cli_framework
+  PRIVATE queen_auth queen_machine $<COMPILE_ONLY:queen_request>)
+
+# The other commands, and the tree of all.
+queen_add_module(cli_tree
+  commands/command_tree.cc
+  commands/completion.cc
+  commands/debug.cc
+  commands/docs.cc
+  commands/doctor/advice.cc
+  commands/doctor/bucket.cc
+  commands/doctor/doctor.cc
+  commands/doctor/node.cc)
+target_link_libraries(queen_cli_tree
+  PUBLIC queen_cli queen_cli_commands
+  PRIVATE queen_auth PkgConfig::libarchive $<COMPILE_ONLY:queen_advice>)
+
+queen_add_module(cli_command_line command_line.cc)
+target_link_libraries(queen_cli_command_line PUBLIC queen_cli_framework PRIVATE CLI11::CLI11)
 
 add_executable(queenctl main.cc)
-target_link_libraries(queenctl PRIVATE queen_cli_commands CLI11::CLI11)
-install(TARGETS queenctl)
+target_link_libraries(queenctl PRIVATE queen_cli_command_line queen_cli_commands)
+add_executable(queenctl-full full_main.cc)
+target_link_libraries(queenctl-full PRIVATE queen_cli_command_line queen_cli_tree)
+add_dependencies(queenctl queenctl-full)
+install(TARGETS queenctl queenctl-full)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(cli

@@ -58,7 +58,7 @@ def test_the_pages_lead_only_to_what_the_archive_has(unpacked):
 
 
 def test_the_programs_need_only_glibc_from_the_system(unpacked):
-    for program in ("queen", "queenctl"):
+    for program in ("queen", "queenctl", "queenctl-full"):
         for line in subprocess.check_output(["ldd", unpacked / "bin" / program], text=True).splitlines():
             assert f"=> {unpacked}/" in line or GLIBC.search(line), line
 

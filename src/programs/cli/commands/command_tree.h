@@ -15,6 +15,9 @@ const std::vector<Group>& command_tree();
 
 // Shell completion. The scripts pass the command line to `queenctl __complete`, so they never go out of date.
 inline constexpr std::string_view kCompleteWord = "__complete";
+inline bool asks_for_completions(const std::vector<std::string>& words) {
+  return !words.empty() && words[0] == kCompleteWord;
+}
 
 // `words` follow `queenctl`; the last is the one being typed. Prints `candidate<tab>description` lines. If
 // there are none, the scripts complete a path.

@@ -7,6 +7,9 @@
 
 namespace queen::cli {
 
+// The commands that need no library for stored data, which are those of ../main.cc.
+std::vector<Group> client_commands();
+
 Command push_command();
 Group consume_commands();  // pop, ack, tx
 Group lease_commands();    // in consume.cc

@@ -1,5 +1,6 @@
 // The description of a command. The parser, --help, shell completion and the reference page are all generated
-// from it. A command group is a function that returns a Group and is listed in cli/commands/command_tree.cc.
+// from it. A command group is a function that returns a Group and is listed in
+// cli/commands/client_commands.cc or command_tree.cc.
 #pragma once
 
 #include <cstdint>
