@@ -24,8 +24,8 @@ class NewestFailures {
   std::vector<Bytes> keys_after(std::size_t skipped) && {
     trim();
     const auto page = std::span(kept_).subspan(std::min(skipped, kept_.size()));
-    std::ranges::nth_element(kept_, kept_.end() - std::ssize(page), {}, rank);
-    std::ranges::sort(page, {}, rank);
+    std::ranges::nth_element(kept_, kept_.end() - std::ssize(page), {}, kRank);
+    std::ranges::sort(page, {}, kRank);
 
     std::vector<Bytes> keys;
     for (const store::FailureKey& one : page)
@@ -34,13 +34,13 @@ class NewestFailures {
   }
 
  private:
-  static constexpr auto rank = [](const store::FailureKey& one) {
+  static constexpr auto kRank = [](const store::FailureKey& one) {
     return std::tie(one.inverted_time, one.inverted_pid, one.inverted_offset, one.dlq_id, one.queue);
   };
 
   void trim() {
     if (kept_.size() <= count_) return;
-    std::ranges::nth_element(kept_, kept_.begin() + static_cast<std::ptrdiff_t>(count_), {}, rank);
+    std::ranges::nth_element(kept_, kept_.begin() + static_cast<std::ptrdiff_t>(count_), {}, kRank);
     kept_.resize(count_);
   }
 

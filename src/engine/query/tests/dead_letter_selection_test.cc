@@ -2,8 +2,9 @@
 
 #include <gtest/gtest.h>
 
-#include <random>
+#include <ranges>
 
+#include "base/ids.h"
 #include "store/schema/tables.h"
 
 namespace queen::query::dead_letter_selection_test {
@@ -33,9 +34,9 @@ std::vector<Bytes> expected_keys(std::vector<Failure> all, const DeadLetterFilte
 }
 
 TEST(DeadLetterSelection, TheIndexAndTheRowsGiveThePagesOfASortedList) {
-  std::mt19937_64 random(1);
-  const auto below = [&random](std::uint64_t end) { return static_cast<std::int64_t>(random() % end); };
-  const auto one_of = [&](std::vector<std::string> names) { return names[random() % names.size()]; };
+  SeededRandom random(1);
+  const auto below = [&random](std::uint64_t end) { return static_cast<std::int64_t>(random.next() % end); };
+  const auto one_of = [&](std::vector<std::string> names) { return names[random.next() % names.size()]; };
 
   store::Bounds bounds;
   bounds.scan_rows.shrink_to(7);
@@ -44,8 +45,8 @@ TEST(DeadLetterSelection, TheIndexAndTheRowsGiveThePagesOfASortedList) {
   for (std::int64_t offset = 0; offset < 1500; ++offset) {
     Failure one{
         .tenant = one_of({"t", "t", "u"}), .queue = one_of({"a", "a", "a", "ab"}), .id = {}, .row = {}};
-    std::ranges::generate(one.id.bytes, [&random] { return static_cast<std::uint8_t>(random()); });
-    one.row.pid = Pid{1 + random() % 3};
+    std::ranges::generate(one.id.bytes, [&random] { return static_cast<std::uint8_t>(random.next()); });
+    one.row.pid = Pid{1 + random.next() % 3};
     one.row.group = one_of({"g", "g", "g", "g", "", "gg"});
     one.row.offset = offset;
     one.row.failed_at = below(100);
@@ -67,7 +68,7 @@ TEST(DeadLetterSelection, TheIndexAndTheRowsGiveThePagesOfASortedList) {
     if (round % 3 == 0) filter.error = [](std::string_view) { return true; };
 
     const std::vector<Bytes> keys = expected_keys(all, filter);
-    const PageRange range{.limit = 1 + random() % 50, .offset = random() % (keys.size() + 5)};
+    const PageRange range{.limit = 1 + random.next() % 50, .offset = random.next() % (keys.size() + 5)};
     const DeadLetterSelection selection = select_dead_letters(rows, "t", filter, range);
     ASSERT_EQ(selection.total, keys.size()) << round;
     ASSERT_TRUE(std::ranges::equal(selection.keys,

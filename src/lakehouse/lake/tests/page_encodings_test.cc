@@ -5,7 +5,8 @@
 #include <parquet/encoding.h>
 
 #include <limits>
-#include <random>
+
+#include "base/ids.h"
 
 namespace queen::lake {
 namespace {
@@ -14,12 +15,12 @@ constexpr std::size_t kCounts[] = {0, 1, 2, 7, 9, 255, 256, 257, 258, 2048, 2049
 
 // Stretches of one value take turns with random ones.
 template <class Value>
-std::vector<Value> random_values(std::mt19937_64& random, std::size_t count, int bits) {
-  const auto next = [&] { return static_cast<Value>(bits == 0 ? 0 : random() >> (64 - bits)); };
+std::vector<Value> random_values(SeededRandom& random, std::size_t count, int bits) {
+  const auto next = [&] { return static_cast<Value>(bits == 0 ? 0 : random.next() >> (64 - bits)); };
   std::vector<Value> values;
   while (values.size() < count) {
-    values.insert(values.end(), random() % 2 * (random() % 900), next());
-    for (auto left = random() % 400; left > 0; --left) values.push_back(next());
+    values.insert(values.end(), random.next() % 2 * (random.next() % 900), next());
+    for (auto left = random.next() % 400; left > 0; --left) values.push_back(next());
   }
   values.resize(count);
   return values;
@@ -42,7 +43,7 @@ template <class Type>
 void check_deltas() {
   using Value = Type::c_type;
   using Limits = std::numeric_limits<Value>;
-  std::mt19937_64 random(1);
+  SeededRandom random(1);
   for (int bits = 0; bits <= Limits::digits + 1; ++bits)
     for (const std::size_t count : kCounts)
       expect_deltas_read_back<Type>(random_values<Value>(random, count, bits));
@@ -55,7 +56,7 @@ TEST(PageEncodings, LibparquetReadsDeltasOfEveryWidth) {
 }
 
 TEST(PageEncodings, LibparquetReadsRunsOfEveryWidth) {
-  std::mt19937_64 random(2);
+  SeededRandom random(2);
   for (int bits = 1; bits <= 15; ++bits)
     for (const std::size_t count : kCounts) {
       const auto levels = random_values<std::int16_t>(random, count, bits);

@@ -195,6 +195,7 @@ void check_splice(Generator& generator, const PlainSchema& schema, std::uint64_t
     const auto visible =
         std::span(schema.columns).first(std::min(schema.first_hidden, schema.columns.size()));
     const PlainSummary summary = summarize_plain_file(content, visible).value();
+    found.reserve(summary.columns.size());
     for (const ColumnStatistics& each : summary.columns)
       found.emplace_back(each.field_id, each.null_count, each.lower_bound, each.upper_bound);
     return found;

@@ -3,9 +3,10 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 
-#include <random>
+#include <ranges>
 #include <set>
 
+#include "base/ids.h"
 #include "store/schema/tables.h"
 #include "store/store.h"
 
@@ -22,8 +23,8 @@ std::vector<Bytes> keys_of(const KeySet& index, BytesView from = {}, std::size_t
 }
 
 TEST(KeySet, CountsAndSkipsAcrossBlocks) {
-  std::mt19937_64 random(1);
-  const auto random_key = [&random] { return fmt::format("{:05}", random() % 20'000); };
+  SeededRandom random(1);
+  const auto random_key = [&random] { return fmt::format("{:05}", random.next() % 20'000); };
   KeySet index;
   std::set<Bytes> model;
   for (int i = 0; i < 30'000; ++i) {
@@ -41,7 +42,7 @@ TEST(KeySet, CountsAndSkipsAcrossBlocks) {
     const std::vector<Bytes> later(model.lower_bound(from), model.end());
     EXPECT_EQ(index.count(from, end), std::ranges::lower_bound(later, end) - later.begin());
 
-    const std::size_t skipped = random() % (later.size() + 100);
+    const std::size_t skipped = random.next() % (later.size() + 100);
     EXPECT_TRUE(std::ranges::equal(keys_of(index, from, skipped), later | std::views::drop(skipped)));
   }
   EXPECT_TRUE(keys_of(index, "1", SIZE_MAX).empty());
