@@ -5,6 +5,7 @@
 #include <set>
 
 #include "auth/cluster_proof.h"
+#include "base/clock.h"
 #include "base/text.h"
 #include "cli/commands/groups.h"
 #include "cli/framework/api_call.h"
