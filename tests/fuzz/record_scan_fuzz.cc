@@ -6,6 +6,7 @@
 #include "base/invariant.h"
 #include "qlog/format/index_file.h"
 #include "qlog/format/record.h"
+#include "qlog/format/sections.h"
 
 namespace {
 
@@ -41,12 +42,25 @@ void scan_as_body(BytesView bytes) {
   scan_all(whole);
 }
 
+// The same for the checksum of a section table.
+void scan_as_section_table(BytesView bytes) {
+  queen::Bytes payload = "QSEC" + queen::Bytes(bytes);
+  const auto head = queen::qlog::section_head(payload);
+  if (!head || head->table_bytes > payload.size()) return;
+  const std::size_t checked = head->table_bytes - sizeof(std::uint64_t);
+  queen::store_le(payload.data() + checked, queen::xxh3_64(BytesView(payload).substr(0, checked)));
+
+  const queen::Bytes body = queen::Bytes(2 * sizeof(queen::Hash128), 'h') + payload;
+  (void)queen::qlog::decode_messages({.compressed = true, .count = 2, .body = body}, {.first = 1});
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   const BytesView bytes(reinterpret_cast<const char*>(data), size);
   scan_all(bytes);
   scan_as_body(bytes);
+  scan_as_section_table(bytes);
   (void)queen::qlog::decode_file_header(bytes);
   (void)queen::qlog::decode_frames(bytes, 3);
   (void)queen::qlog::decode_frames(bytes, 0xFFFF'FFFF);

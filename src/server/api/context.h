@@ -67,8 +67,14 @@ struct Context {
   query::EncryptionKeys encryption_keys() const { return {settings.cipher, broker.queries().state()}; }
   broker::EncodeOptions encode_options(const broker::PayloadEncryptor& encryptor, std::string producer) {
     const auto options = broker.writes().options();
-    return {clock.wall_us(),         random,     compressors,        options.zstd_level,
-            options.entry_bytes_max, &encryptor, std::move(producer)};
+    return {.wall_us = clock.wall_us(),
+            .random = random,
+            .compressors = compressors,
+            .zstd_level = options.zstd_level,
+            .batch_bytes_max = options.entry_bytes_max,
+            .encryptor = &encryptor,
+            .producer_sub = std::move(producer),
+            .state = &broker.queries().state()};
   }
 
   // Clamps a timeout to between 1 ms and 60 s.

@@ -6,6 +6,7 @@ queen_add_module(qlog
   format/message_frame.cc
   format/paths.cc
   format/record.cc
+  format/sections.cc
   format/stored_batch.cc
   index/active_index.cc
   reclamation/directory_builder.cc
@@ -66,6 +67,7 @@ if(BUILD_TESTING)
     tests/repair_test.cc
     tests/rewrite_test.cc
     tests/scrub_test.cc
+    tests/sections_test.cc
     tests/stored_batch_test.cc
     tests/tail_test.cc
     tests/truncate_crash_test.cc

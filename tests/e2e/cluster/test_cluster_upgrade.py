@@ -443,6 +443,35 @@ def test_a_full_stop_upgrades_a_placed_cluster_and_loses_and_duplicates_nothing(
 
 
 @pytest.mark.full
+def test_a_large_push_has_sections_only_once_every_node_reads_them(make_cluster):
+    cluster = start_baseline(make_cluster(3))
+
+    def push_and_fetch(node, partition):
+        items = [{"queue": "q", "partition": partition, "payload": [number] * 100} for number in range(1000)]
+        assert requests.post(f"{node.url}/api/v1/push", json={"items": items}, timeout=30).status_code == 201
+        for reader in cluster:
+            entries = [{"queue": "q", "partition": partition, "offset": 900}]
+            fetched = requests.post(f"{reader.url}/api/v1/fetch", json={"entries": entries}, timeout=30).json()
+            assert fetched["entries"][0]["records"][0]["payload"] == [900] * 100
+
+    def has_sections(node):
+        return any(b"QSEC" in path.read_bytes() for path in node.directory.rglob("*.qlog"))
+
+    for number, node in enumerate(cluster):
+        if number > 0:
+            push_and_fetch(cluster.nodes[0], f"mixed-{number}")
+        assert not has_sections(node)
+        assert node.terminate() == 0
+        node.binary = BINARY
+        wait_ping(node.spawn())
+        cluster.leader()
+
+    wait_new_data_version(cluster)
+    push_and_fetch(cluster.nodes[0], "upgraded")
+    assert all(has_sections(node) for node in cluster)
+
+
+@pytest.mark.full
 @pytest.mark.parametrize("size,placed", [(3, False), (4, True)])
 def test_a_source_runs_through_a_rolling_upgrade_and_new_features_wait_for_the_last_node(make_cluster, size, placed):
     cluster = start_baseline(make_cluster(size, placed=placed))

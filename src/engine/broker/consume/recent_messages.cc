@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "base/prefetch.h"
+#include "qlog/format/sections.h"
 #include "query/read/reader.h"
 
 namespace queen::broker {
@@ -58,6 +59,11 @@ void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
                   .count = record.count,
                   .stored_bytes = static_cast<std::uint32_t>(record.payload.size()),
                   .decompressed_bytes = 0};
+    if (record.compressed && qlog::section_head(record.payload)) {
+      insert_sections(record, now_us);
+      continue;
+    }
+
     if (record.compressed) {
       const auto size = qlog::decompressed_size(record.payload);
       if (!size || *size > kCopyBytesMax) continue;
@@ -66,6 +72,23 @@ void RecentMessages::add(std::span<const qlog::MessageToWrite> records) {
     insert(append, record.payload, now_us);
   }
   schedule_expiry();
+}
+
+// Each section is cached as an append of its own, so a pop copies and decompresses only those that it needs.
+void RecentMessages::insert_sections(const qlog::MessageToWrite& record, std::int64_t now_us) {
+  const auto table = qlog::decode_section_table(record.payload, record.count, record.payload.size());
+  if (!table) return;
+
+  for (const qlog::Section& section : *table) {
+    if (section.raw_bytes > kCopyBytesMax) continue;
+    const Append append{.pid = record.pid,
+                        .base_offset = record.base_offset + section.first,
+                        .created_at = record.created_at,
+                        .count = section.messages,
+                        .stored_bytes = section.stored_bytes,
+                        .decompressed_bytes = section.compressed() ? section.raw_bytes : 0};
+    insert(append, record.payload.substr(section.position, section.stored_bytes), now_us);
+  }
 }
 
 void RecentMessages::insert(const Append& append, BytesView stored, std::int64_t now_us) {

@@ -100,6 +100,7 @@ class RecentMessages {
   std::optional<std::size_t> find_claim(const machine::PopClaim& claim, std::size_t bytes_max,
                                         std::vector<Copy::Part>& parts) const REQUIRES(mutex_);
   void insert(const Append& append, BytesView stored, std::int64_t now_us) REQUIRES(mutex_);
+  void insert_sections(const qlog::MessageToWrite& record, std::int64_t now_us) REQUIRES(mutex_);
   Block take_oldest() REQUIRES(mutex_);
   std::uint64_t used_bytes() const REQUIRES(mutex_);
   void schedule_expiry() REQUIRES(mutex_);

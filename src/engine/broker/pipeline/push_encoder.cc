@@ -7,6 +7,7 @@
 #include "base/table_hash.h"
 #include "crypto/payload_cipher.h"
 #include "machine/model/topic.h"
+#include "qlog/format/sections.h"
 #include "qlog/format/stored_batch.h"
 
 namespace queen::broker {
@@ -191,6 +192,15 @@ void release_compressed_frames(std::span<machine::PushBatch> batches) {
   repack(compressed);
 }
 
+std::optional<std::size_t> compress_batch(std::span<char> out, const machine::PushBatch& batch,
+                                          const EncodeOptions& options) {
+  if (qlog::needs_sections(batch.frame_ends) && options.state != nullptr &&
+      options.state->upgrade_confirmed())
+    return qlog::compress_sections(out, batch.frames, batch.frame_ends, options.compressors,
+                                   options.zstd_level);
+  return options.compressors.compress_into(out, batch.frames, options.zstd_level);
+}
+
 void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions& options) {
   std::size_t room = 0;
   for (const machine::PushBatch& batch : batches)
@@ -198,7 +208,7 @@ void compress_batches(std::span<machine::PushBatch> batches, const EncodeOptions
 
   SharedBuffer buffer(room);
   for (machine::PushBatch& batch : batches) {
-    const auto size = options.compressors.compress_into(buffer.rest(), batch.frames, options.zstd_level);
+    const auto size = compress_batch(buffer.rest(), batch, options);
     batch.stored = machine::StoredPayload{.bytes = size ? buffer.take(*size) : batch.frames,
                                           .compressed = size.has_value(),
                                           .settled = true,

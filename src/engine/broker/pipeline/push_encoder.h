@@ -66,6 +66,8 @@ struct EncodeOptions {
   // A partition's messages continue in a new batch once the current batch has this encoded size. Only a
   // ProduceCommand may have several batches for one partition.
   std::size_t split_bytes = SIZE_MAX;
+  // Says whether every node reads large batches in sections (qlog/format/sections.h). Null = they do not.
+  const query::StateReads* state = nullptr;
 };
 using PushPlaces = SmallVector<PushItemRef, 1>;
 struct EncodedPush {

@@ -3,6 +3,7 @@
 
 #include <gtest/gtest.h>
 
+#include "qlog/format/sections.h"
 #include "support/manual_executor.h"
 
 namespace queen::broker::recent_messages_test {
@@ -69,6 +70,33 @@ TEST_F(RecentMessagesTest, ReturnsEveryRangeThatHasNoGap) {
       const bool held = (first >= 3 && last < 43) || (first >= 44 && last < 48);
       EXPECT_EQ(read(claim(1, first, last)), held ? ids(1, first, last) : Ids());
     }
+  }
+}
+
+TEST_F(RecentMessagesTest, CopiesOnlyTheSectionsThatAPopNeeds) {
+  constexpr std::uint32_t kCount = 300;
+  const std::string payload(1000, 'x');
+  Bytes frames;
+  std::vector<std::uint32_t> ends;
+  for (const std::string& id : ids(1, 5, 5 + kCount - 1)) {
+    qlog::MessageFrame frame;
+    frame.transaction_id = id;
+    frame.payload = payload;
+    qlog::append_frame(frames, frame);
+    ends.push_back(static_cast<std::uint32_t>(frames.size()));
+  }
+  Bytes stored(frames.size(), '\0');
+  qlog::CompressorPool compressors;
+  stored.resize(qlog::compress_sections(stored, frames, ends, compressors, 1).value());
+  const qlog::MessageToWrite record{{}, Pid{1}, 5, kCount, 1, {}, stored, true};
+  ring_->add({&record, 1});
+
+  EXPECT_EQ(read(claim(1, 5, 304)), ids(1, 5, 304));
+  for (std::uint64_t offset = 5; offset < 5 + kCount; ++offset) {
+    const machine::PopClaim one = claim(1, offset, offset);
+    const RecentMessages::Copy copy = ring_->copy({&one, 1});
+    EXPECT_EQ(read(copy, one), ids(1, offset, offset));
+    EXPECT_LT(copy.bytes(), frames.size() / 4);
   }
 }
 

@@ -13,6 +13,10 @@ bool upgrade_complete(const store::View& view) {
   return detail::data_version(view) >= kDataVersion;
 }
 
+bool upgrade_confirmed(const store::View& view) {
+  return detail::meta_number(view, store::kMetaClusterVersion, 0).value_or(0) >= kDataVersion;
+}
+
 std::optional<RequestError> require_upgrade_complete(const store::View& view, std::string_view feature) {
   if (upgrade_complete(view)) return std::nullopt;
   return RequestError{ErrorCode::retry,

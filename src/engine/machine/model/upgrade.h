@@ -23,6 +23,9 @@ namespace queen::machine {
 
 // Whether every member of the cluster runs this release.
 bool upgrade_complete(const store::View& view);
+// The same, but false on a node that has applied no membership. For bytes that a leader stores unread, and so
+// cannot refuse.
+bool upgrade_confirmed(const store::View& view);
 
 // Returns an error with the code `retry`, which names `feature`, unless upgrade_complete(). The node that
 // receives a request must call it, and not only the leader, which may run the last release.

@@ -12,6 +12,10 @@ bool StateReads::upgrade_complete() const {
   return machine::upgrade_complete(store_.read());
 }
 
+bool StateReads::upgrade_confirmed() const {
+  return machine::upgrade_confirmed(store_.read());
+}
+
 std::optional<RequestError> StateReads::require_upgrade_complete(std::string_view feature) const {
   return machine::require_upgrade_complete(store_.read(), feature);
 }

@@ -35,6 +35,7 @@ class StateReads {
 
   // See machine/model/upgrade.h.
   bool upgrade_complete() const;
+  bool upgrade_confirmed() const;
   std::optional<RequestError> require_upgrade_complete(std::string_view feature) const;
   // Returns the name of the queue with the UUID `id`, which may have been deleted since, or an empty string
   // if the id is unknown.

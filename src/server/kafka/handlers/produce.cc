@@ -411,6 +411,7 @@ class ProduceJob {
     broker::EncodeOptions options{context.clock.wall_us(), context.random,         context.compressors,
                                   limits.zstd_level,       limits.entry_bytes_max, &encryptor,
                                   call_.producer()};
+    options.state = &call_.state();
 
     machine::ProduceCommand body{.transactional_id = request_.transactional_id.value_or(""),
                                  .sender = sender_};

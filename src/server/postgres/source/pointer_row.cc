@@ -166,7 +166,8 @@ Task<RequestResult<std::size_t>> PointerRow::push(std::span<const broker::PushIt
                                       .compressors = context_.compressors,
                                       .zstd_level = limits.zstd_level,
                                       .batch_bytes_max = limits.entry_bytes_max,
-                                      .encryptor = &encryptor};
+                                      .encryptor = &encryptor,
+                                      .state = &context_.broker.queries().state()};
 
   // The ids of an outbox are the application's. If a repeated one rolled the bundle back, it would do so for
   // ever.

@@ -6,6 +6,7 @@
 #include <memory>
 
 #include "base/invariant.h"
+#include "qlog/format/sections.h"
 #include "qlog/format/stored_batch.h"
 
 namespace queen::qlog {
@@ -32,7 +33,7 @@ PayloadCompressor::~PayloadCompressor() {
 std::optional<std::size_t> PayloadCompressor::compress_into(std::span<char> out, BytesView raw, int level) {
   if (!attempts(raw, level)) return std::nullopt;
   // zstd gets 90% of the input's size, so it fails if compression would save less than 10%.
-  const std::size_t room = std::min(out.size(), raw.size() / 10 * 9 + raw.size() % 10 * 9 / 10);
+  const std::size_t room = std::min(out.size(), stored_bytes_max(raw.size()));
   const std::size_t size = ZSTD_compressCCtx(context_, out.data(), room, raw.data(), raw.size(), level);
   if (ZSTD_isError(size) != 0) return std::nullopt;
   return size;
@@ -47,6 +48,7 @@ std::optional<Bytes> PayloadCompressor::compress(BytesView raw, int level) {
 }
 
 Result<std::uint64_t> decompressed_size(BytesView stored) {
+  if (const auto head = section_head(stored)) return std::uint64_t{head->raw_bytes};
   const auto size = ZSTD_getFrameContentSize(stored.data(), stored.size());
   if (size == ZSTD_CONTENTSIZE_ERROR) return Error{Errc::corrupt, "payload is not a zstd frame"};
   if (size == ZSTD_CONTENTSIZE_UNKNOWN) return Error{Errc::corrupt, "zstd frame without a content size"};

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "base/invariant.h"
+#include "qlog/format/sections.h"
 #include "qlog/format/stored_batch.h"
 
 namespace queen::qlog {
@@ -84,15 +85,16 @@ bool read_frame(ByteReader& frames, MessageFrame& frame) {
   return frames.ok() && decode_frame(bytes, frame);
 }
 
-namespace {
-
-// Appends the `count` frames of `payload` to `frames`.
-Status append_frames(std::vector<MessageFrame>& frames, BytesView payload, std::uint32_t count) {
+Status decode_frames(BytesView payload, std::uint32_t count, const MessageRange& wanted,
+                     std::vector<MessageFrame>& frames) {
   // `count` is untrusted, so bound the allocation by the payload size.
-  frames.reserve(std::min<std::size_t>(count, payload.size() / kFrameBytesMin));
+  const std::uint64_t end = std::min<std::uint64_t>(wanted.end, count);
+  frames.reserve(std::min(end - std::min(wanted.first, end), payload.size() / kFrameBytesMin));
+
   ByteReader reader(payload);
+  MessageFrame skipped;
   for (std::uint32_t i = 0; i < count; ++i)
-    if (!read_frame(reader, frames.emplace_back()))
+    if (!read_frame(reader, i >= wanted.first && i < end ? frames.emplace_back() : skipped))
       return Error{Errc::corrupt, fmt::format("message frame {} of {} is damaged", i, count)};
 
   if (!reader.done())
@@ -101,11 +103,9 @@ Status append_frames(std::vector<MessageFrame>& frames, BytesView payload, std::
   return {};
 }
 
-}  // namespace
-
 Result<std::vector<MessageFrame>> decode_frames(BytesView payload, std::uint32_t count) {
   std::vector<MessageFrame> frames;
-  if (Status decoded = append_frames(frames, payload, count); !decoded) return std::move(decoded).error();
+  if (Status decoded = decode_frames(payload, count, {}, frames); !decoded) return std::move(decoded).error();
   return frames;
 }
 
@@ -113,6 +113,14 @@ Status decode_messages(const Record& record, const MessageRange& wanted, Decoded
   out.frames.clear();
   out.buffer.reset();
   BytesView payload = record.payload();
+  if (record.compressed && section_head(payload)) {
+    const auto table = decode_section_table(payload, record.count, payload.size());
+    if (!table) return table.error();
+    const auto sections = sections_with(*table, wanted);
+    return decode_sections(sections, sections.empty() ? "" : payload.substr(sections.front().position),
+                           wanted, out);
+  }
+
   if (record.batch || record.compressed) {
     auto raw = record.batch ? frames_of_batch(record, wanted) : decompress_payload(payload);
     if (!raw) return raw.error();
@@ -125,11 +133,7 @@ Status decode_messages(const Record& record, const MessageRange& wanted, Decoded
     return {};
   }
 
-  if (Status decoded = append_frames(out.frames, payload, record.count); !decoded) return decoded;
-  out.frames.resize(std::min<std::uint64_t>(wanted.end, record.count));
-  const auto skipped = static_cast<std::ptrdiff_t>(std::min(wanted.first, out.frames.size()));
-  out.frames.erase(out.frames.begin(), out.frames.begin() + skipped);
-  return {};
+  return decode_frames(payload, record.count, wanted, out.frames);
 }
 
 Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted) {

@@ -80,7 +80,7 @@ inline std::uint64_t marker_from(std::uint64_t secret) {
 // of `kind` say whether the record is compressed, is a stored batch, and has a stamp.
 struct Record {
   RecordKind kind = RecordKind::message;
-  bool compressed = false;  // message records: payload section is one zstd frame
+  bool compressed = false;  // message records: the payload is one zstd frame, or sections (sections.h)
   std::uint64_t seq = 0;    // index of the entry that the record belongs to
   // Message record: the partition id. Entry record or stub: the number of logs that the entry is written to.
   std::uint64_t pid = 0;
@@ -170,12 +170,15 @@ struct MessageRange {
   // Decoding may stop once the payloads decoded so far exceed this many bytes in total.
   std::uint64_t payload_bytes_max = UINT64_MAX;
 };
+// Like decode_frames() above, but appends only the messages `wanted` to `frames`.
+Status decode_frames(BytesView payload, std::uint32_t count, const MessageRange& wanted,
+                     std::vector<MessageFrame>& frames);
 struct DecodedMessages {
   std::vector<MessageFrame> frames;
   std::shared_ptr<const Bytes> buffer;  // owns the bytes of `frames`; null if they point into the record
 };
 // Decodes the messages of a record, whether they are stored plain, compressed or as a Kafka batch. Errors:
-// corrupt, also for damage outside `wanted`.
+// corrupt, also for damage outside `wanted`, except in other sections.
 Result<DecodedMessages> decode_messages(const Record& record, const MessageRange& wanted = {});
 // The same, but it reuses the memory of `out.frames`, for a caller that decodes many small records.
 Status decode_messages(const Record& record, const MessageRange& wanted, DecodedMessages& out);
@@ -193,6 +196,7 @@ class PayloadCompressor {
   // Like compress(), but writes to `out`, which must have room for `raw`. Returns the size of the frame.
   std::optional<std::size_t> compress_into(std::span<char> out, BytesView raw, int level);
   static bool attempts(BytesView raw, int level) { return level != 0 && raw.size() >= kCompressFromBytes; }
+  static std::size_t stored_bytes_max(std::size_t raw) { return raw / 10 * 9 + raw % 10 * 9 / 10; }
 
  private:
   ZSTD_CCtx_s* context_;
@@ -204,8 +208,8 @@ Result<std::uint64_t> raw_payload_bytes(const Record& record);
 // Decompresses a zstd frame made by PayloadCompressor. Errors: corrupt (invalid frame; content size missing
 // or too large).
 Result<Bytes> decompress_payload(BytesView stored);
-// Returns the size of `stored` after decompression, so that a caller can pass its own buffer, of exactly that
-// size, to the decompress_payload() below.
+// Returns the size of `stored`, a frame or sections, after decompression, so that a caller can pass its own
+// buffer, of exactly that size, to the decompress_payload() below.
 Result<std::uint64_t> decompressed_size(BytesView stored);
 Status decompress_payload(BytesView stored, std::span<char> raw);
 

@@ -21,6 +21,10 @@ struct ReadRecord {
 };
 // Reads the message record at `at`. Errors: corrupt (invalid, or different from the index), unavailable.
 Result<ReadRecord> read_record(SharedState& shared, const FileKey& key, const IndexRecord& at);
+// Reads only those sections of the record at `at` that have the messages `wanted`. Returns nullopt if it has
+// no sections, or if anything is wrong; read_record() then tells what.
+std::optional<DecodedMessages> read_sections(SharedState& shared, const FileKey& key, const IndexRecord& at,
+                                             const MessageRange& wanted);
 
 // Counts and logs an unreadable record, and returns the corrupt error for it.
 Error report_damaged_record(SharedState& shared, const FileKey& key, std::uint64_t position);

@@ -15,6 +15,9 @@ namespace {
 constexpr std::int64_t kSlowReadUs = 100;
 constexpr std::uint64_t kReadAheadBytesMax = 4ULL << 20;
 
+// A smaller record is read whole, which takes fewer system calls.
+constexpr std::uint32_t kPartialReadBytesMin = 32 << 10;
+
 // Collects messages until a limit is reached.
 class BatchBuilder {
  public:
@@ -38,10 +41,17 @@ class BatchBuilder {
       return {};
     }
 
-    auto read = read_record(shared_, file, at);
-    if (!read) return std::move(read).error();
-    const Status added = keeps_batch && read->record.batch ? add_batch(*read) : add_messages(*read);
-    if (!added) return damaged(file, at.position, added.error().what);
+    const MessageRange wanted = wanted_of(at);
+    const bool is_small_part = at.length >= kPartialReadBytesMin && wanted.end - wanted.first <= at.count / 2;
+    if (auto part = is_small_part ? read_sections(shared_, file, at, wanted) : std::nullopt) {
+      add_decoded(at, wanted, *std::move(part));
+    } else {
+      auto read = read_record(shared_, file, at);
+      if (!read) return std::move(read).error();
+      const Status added = keeps_batch && read->record.batch ? add_batch(*read) : add_messages(at, *read);
+      if (!added) return damaged(file, at.position, added.error().what);
+    }
+
     if (!empty() && bytes_ >= limits_.payload_bytes_max) full_ = true;
     return {};
   }
@@ -67,24 +77,32 @@ class BatchBuilder {
     return {};
   }
 
-  Status add_messages(ReadRecord& read) {
-    const Record& record = read.record;
-    const std::uint64_t first = from_ - std::min(from_, record.base_offset);
-    const std::uint64_t end = std::min(first + limits_.messages_max - messages_.messages.size(),
-                                       limits_.end_offset - record.base_offset);
-    auto decoded = decode_messages(record, {.first = first, .end = end, .payload_bytes_max = bytes_left()});
-    if (!decoded) return decoded.error();
-    messages_.buffers.push_back(std::move(decoded->buffer ? decoded->buffer : read.buffer));
+  MessageRange wanted_of(const IndexRecord& at) const {
+    const std::uint64_t first = from_ - std::min(from_, at.base_offset);
+    const std::uint64_t end = std::min({first + limits_.messages_max - messages_.messages.size(),
+                                        limits_.end_offset - at.base_offset, std::uint64_t{at.count}});
+    return {.first = first, .end = end, .payload_bytes_max = bytes_left()};
+  }
 
-    std::uint64_t offset = record.base_offset + first;
-    for (const MessageFrame& frame : decoded->frames) {
+  Status add_messages(const IndexRecord& at, ReadRecord& read) {
+    const MessageRange wanted = wanted_of(at);
+    auto decoded = decode_messages(read.record, wanted);
+    if (!decoded) return decoded.error();
+    if (!decoded->buffer) decoded->buffer = std::move(read.buffer);
+    add_decoded(at, wanted, *std::move(decoded));
+    return {};
+  }
+
+  void add_decoded(const IndexRecord& at, const MessageRange& wanted, DecodedMessages decoded) {
+    messages_.buffers.push_back(std::move(decoded.buffer));
+    std::uint64_t offset = at.base_offset + wanted.first;
+    for (const MessageFrame& frame : decoded.frames) {
       const std::uint64_t cost = std::max<std::uint64_t>(frame.payload.size(), 1);
       if (exceeds_limit(cost)) break;
       bytes_ += cost;
-      messages_.messages.push_back({.offset = offset++, .created_at = record.created_at, .frame = frame});
+      messages_.messages.push_back({.offset = offset++, .created_at = at.created_at, .frame = frame});
     }
-    if (offset < record.base_offset + record.count) full_ = true;
-    return {};
+    if (offset < at.base_offset + at.count) full_ = true;
   }
 
   SharedState& shared_;
@@ -255,9 +273,9 @@ Result<std::optional<AppendHashes>> hashes_in(SharedState& shared, Log& log, Pid
                                     .raw_bytes = static_cast<std::uint32_t>(*raw_bytes)});
 }
 
-// Returns the uncompressed size of an append's messages, which is in the first bytes of a stored Kafka batch
-// or a zstd frame (RFC 8878, 3.1.1.1). Reading only those bytes bypasses the record's checksum, so if they
-// claim an implausible compression ratio, the whole record is read and verified.
+// Returns the uncompressed size of an append's messages, which is in the first bytes of a stored Kafka batch,
+// a section table or a zstd frame (RFC 8878, 3.1.1.1). Reading only those bytes bypasses the record's
+// checksum, so if they claim an implausible compression ratio, the whole record is read and verified.
 Result<std::uint32_t> raw_bytes_in(SharedState& shared, Log& log, Pid pid, const AppendInfo& append) {
   constexpr std::uint32_t kZstdHeaderBytesMax = 18;
   constexpr std::uint64_t kUnverifiedRatioMax = 16;

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/text.h"
 #include "qlog/format/paths.h"
+#include "qlog/format/sections.h"
 #include "qlog/format/stored_batch.h"
 #include "qlog/queue_logs.h"
 #include "support/ram_disk.h"
@@ -29,6 +30,13 @@ inline Bytes golden(const std::string& name) {
     for (const char c : line.substr(0, line.find('#')))
       if (c != ' ') digits.push_back(c);
   return hex_decode(digits).value_or("not hex");
+}
+
+inline std::optional<Bytes> in_sections(BytesView frames, std::span<const std::uint32_t> ends) {
+  Bytes stored(frames.size(), '\0');
+  CompressorPool compressors;
+  const auto size = compress_sections(stored, frames, ends, compressors, 1);
+  return size ? std::optional(stored.substr(0, *size)) : std::nullopt;
 }
 
 struct TestMessages {
@@ -129,6 +137,7 @@ class TestGroup {
               keep(batch_section(messages.texts, *messages.batch))};
     }
     Bytes hashes, frames;
+    std::vector<std::uint32_t> ends;
     for (std::size_t i = 0; i < messages.texts.size(); ++i) {
       const std::string id = "t" + std::to_string(messages.base + i);
       hashes.append(xxh3_128(id).view());
@@ -138,8 +147,9 @@ class TestGroup {
       frame.payload = messages.texts[i];
       frame.encrypted = messages.encrypted;
       append_frame(frames, frame);
+      ends.push_back(static_cast<std::uint32_t>(frames.size()));
     }
-    auto packed = PayloadCompressor().compress(frames, 1);
+    auto packed = needs_sections(ends) ? in_sections(frames, ends) : PayloadCompressor().compress(frames, 1);
     return {.log = messages.log,
             .pid = messages.pid,
             .base_offset = messages.base,
