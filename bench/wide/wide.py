@@ -14,6 +14,8 @@ from collections.abc import Iterator, Mapping
 
 import report
 import servers
+import wide_kafka
+import wide_operations
 import wide_outputs
 import wide_queues
 import wide_state
@@ -21,7 +23,11 @@ from postgres_pipelines import Database
 from report import Goal
 from wide_support import BATCH, Floor, Json, Node, order
 
-SCENARIOS = wide_queues.SCENARIOS | wide_state.SCENARIOS | wide_outputs.SCENARIOS
+SCENARIOS = {
+    name: scenario
+    for part in (wide_queues, wide_operations, wide_kafka, wide_state, wide_outputs)
+    for name, scenario in part.SCENARIOS.items()
+}
 GROWTH, GROWTH_OF_COST_MAX, GAP_MAX = 10, 2, 5
 FLOOR_DATABASE_ROWS = 30_000
 

@@ -1,6 +1,7 @@
 """The scenarios of `scripts/bench wide` for the lake, the PostgreSQL sink and queenctl."""
 
 import contextlib
+import json
 import random
 import resource
 import subprocess
@@ -10,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 import servers
 from postgres_pipelines import Database
 from sink_support import wait_for
-from wide_support import PATIENCE_SECONDS, Cost, Figure, Floor, Json, Meter, Node, Scenario, order
+from wide_support import PAGE, PATIENCE_SECONDS, READ, Cost, Figure, Floor, Json, Meter, Node, Scenario, order
 
 LAKE_ROWS, FIELDS_IN_A_ROW = 100_000, 10
 LAKE_SETTINGS = {"QUEEN_S3_MAX_WINDOW_MS": "1000", "QUEEN_S3_MAINTENANCE_INTERVAL_MS": "86400000"}
@@ -74,6 +75,8 @@ def small_windows(node: Node, windows: int) -> Iterator[Figure]:
     meter = Meter(lambda: node.server.thread_cpu_seconds(("queen-s3",)))
     last = push_until(first + 50)
     yield Figure("Commit a small window", {Floor.WRITE: 8}, meter.cost_of(last - first), "lake")
+    yield Figure("Read the lake's status", READ, node.read_cost("/api/v1/lake"))
+    yield Figure("A page of windows", PAGE, node.read_cost("/api/v1/lake/queues/q/windows?limit=100"))
 
 
 def verification(node: Node, rows: int) -> Iterator[Figure]:
@@ -88,6 +91,24 @@ def verification(node: Node, rows: int) -> Iterator[Figure]:
 
     yield Figure("Verify a row", {Floor.LAKE_ROW: 1}, meter.cost_of(rows), "queenctl")
     yield Figure("Start", {Floor.PROCESS: 1}, program_cost(queenctl, "--version"), "queenctl")
+
+
+def command_line(node: Node, messages: int) -> Iterator[Figure]:
+    """Of the broker and queenctl together."""
+    lines = node.directory / "orders.ndjson"
+    lines.write_text("".join(json.dumps(order(number)) + "\n" for number in range(messages)))
+    environment = {"QUEEN_SERVER": f"http://127.0.0.1:{node.server.port}", "HOME": str(node.directory)}
+    commands = {
+        "Push a file": ["push", "q", "--file", lines, "--partition-key", "status"],
+        "Print a queue": ["tail", "q", "--from", "beginning"],
+        "Take a backup": ["backup", node.directory / "backup.tar"],
+    }
+
+    for name, arguments in commands.items():
+        meter = Meter(lambda: node.cpu_seconds() + children_cpu_seconds())
+        command = list(map(str, [servers.queen_binary.with_name("queenctl"), *arguments]))
+        subprocess.run(command, check=True, env=environment, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        yield Figure(f"{name}, for each message", {Floor.MESSAGE: 1}, meter.cost_of(messages), "queenctl")
 
 
 def sink_row_cost(node: Node, database: Database, name: str, messages: Sequence[tuple[object, Json]]) -> Cost:
@@ -139,5 +160,6 @@ SCENARIOS = {
     "sparse-rows": Scenario(sparse_rows, 90, "columns", LAKE_SETTINGS, has_lake=True),
     "small-windows": Scenario(small_windows, 100, "windows", SMALL_WINDOW_SETTINGS, has_lake=True),
     "verify": Scenario(verification, 4800, "rows", LAKE_SETTINGS, has_lake=True),
+    "queenctl": Scenario(command_line, 20_000, "messages"),
     "postgres-sink": Scenario(postgres_sink, 3000, "rows"),
 }

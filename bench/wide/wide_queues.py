@@ -3,10 +3,6 @@
 import itertools
 from collections.abc import Iterator
 
-from confluent_kafka import Consumer, TopicPartition
-from confluent_kafka.admin import AdminClient
-from confluent_kafka.cimpl import NewTopic
-
 from wide_support import BATCH, PAGE, READ, WRITE, Figure, Floor, Node, Scenario, ack_of, expect, order
 
 
@@ -27,6 +23,8 @@ def large_push(node: Node, messages: int) -> Iterator[Figure]:
         expect(node.pop(options="&autoAck=true"), "a pop has found nothing")
 
     yield Figure("Pop one message", WRITE, node.repeated(pop, steps_max=messages - 1))
+    cost = node.repeated(lambda: node.ack(node.pop("h"), group="h"), steps_max=messages - 1)
+    yield Figure("Pop and ack one message", {Floor.WRITE: 2}, cost)
 
 
 def dead_letters(node: Node, count: int) -> Iterator[Figure]:
@@ -86,25 +84,6 @@ def ephemeral(node: Node, partitions: int) -> Iterator[Figure]:
     yield Figure("Ephemeral push and pop", {Floor.REQUEST: 2}, cost)
 
 
-def waiting_consumer(node: Node, partitions: int) -> Iterator[Figure]:
-    client = {"bootstrap.servers": f"127.0.0.1:{node.kafka_port}"}
-    admin = AdminClient({**client})
-    admin.create_topics([NewTopic("q", partitions)])["q"].result()
-    node.push((partition, order(partition)) for partition in range(partitions))
-
-    consumer = Consumer({**client, "group.id": "g", "enable.auto.commit": False})
-    consumer.assign([TopicPartition("q", partition, 1) for partition in range(partitions)])
-    scattered = (number * 7919 % partitions for number in itertools.count())
-
-    def deliver() -> None:
-        node.push([(next(scattered), order(0))])
-        record = consumer.poll(30)
-        expect(record is not None and record.error() is None, "the consumer has got no record")
-
-    yield Figure("Push to a waiting consumer", {Floor.WRITE: 1, Floor.REQUEST: 1}, node.repeated(deliver), "Kafka")
-    consumer.close()
-
-
 SCENARIOS = {
     "groups": Scenario(many_groups, 20, "groups"),
     "large-push": Scenario(large_push, 1000, "messages in one push"),
@@ -112,5 +91,4 @@ SCENARIOS = {
     "partitions": Scenario(many_partitions, 10_000, "partitions"),
     "queues": Scenario(many_queues, 100, "queues"),
     "ephemeral": Scenario(ephemeral, 1000, "empty partitions"),
-    "kafka": Scenario(waiting_consumer, 100, "partitions", {"QUEEN_KAFKA_EMBEDDED": "true"}),
 }

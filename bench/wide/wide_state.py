@@ -30,6 +30,9 @@ def many_keys(node: Node, keys: int) -> Iterator[Figure]:
     yield Figure("Put a key", WRITE, node.repeated(lambda: run_all(node, "/api/v1/kv", [put(7)])))
     yield Figure("A page of keys", PAGE, node.repeated(lambda: run_all(node, "/api/v1/kv", [page])))
     yield Figure("List namespaces", READ, node.read_cost("/api/v1/resources/kv/namespaces"))
+    listing = {"namespace": "n", "limit": BATCH}
+    yield Figure("Browse keys", PAGE, node.post_cost("/api/v1/resources/kv/list", listing))
+    yield Figure("List one queue beside them", READ, node.read_cost("/api/v1/resources/queues"))
     yield Figure("Take and release a lock", {Floor.WRITE: 2}, node.repeated(take_lock))
 
 
@@ -41,6 +44,7 @@ def many_timers(node: Node, timers: int) -> Iterator[Figure]:
     run_all(node, "/api/v1/timers", map(schedule, range(timers)))
 
     yield Figure("Move a timer", WRITE, node.repeated(lambda: run_all(node, "/api/v1/timers", [schedule(7)])))
+    yield Figure("Get a timer", READ, node.read_cost("/api/v1/timers/q/t7"))
     yield Figure("A page of timers", PAGE, node.read_cost(f"/api/v1/timers/q?limit={BATCH}"))
 
 

@@ -13,7 +13,7 @@ from typing import Any
 
 import servers
 
-SETTLE_SECONDS, MEASURE_SECONDS = 1.0, 1.0
+SETTLE_SECONDS, MEASURE_SECONDS = 1.0, 0.5
 PATIENCE_SECONDS = 300
 BATCH = 100  # items in a request, unless a scenario says otherwise
 
@@ -55,8 +55,9 @@ class Node:
     """A broker of its own for each scenario and size, and one connection to it."""
 
     def __init__(self, server: servers.Server, directory: pathlib.Path, kafka_port: int) -> None:
-        self.server, self.directory, self.kafka_port = server, directory, kafka_port
+        self.server, self.directory, self.kafka_address = server, directory, f"127.0.0.1:{kafka_port}"
         self.connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=PATIENCE_SECONDS)
+        self.has_settled = False
 
         # Unlike /proc, this clock has nanoseconds and includes the threads that have ended.
         clock = ctypes.c_int()
@@ -91,14 +92,15 @@ class Node:
         popped = self.get(f"/api/v1/pop/queue/q?consumerGroup={group}&subscriptionMode=all&batch={batch}{options}")
         return popped["messages"] if popped else []
 
-    def ack(self, messages: list[Json], status: str = "completed") -> None:
+    def ack(self, messages: list[Json], status: str = "completed", group: str = "g") -> None:
         items = [{**ack_of(message), "status": status} for message in messages]
-        results = self.post("/api/v1/ack/batch", {"consumerGroup": "g", "acknowledgments": items})
+        results = self.post("/api/v1/ack/batch", {"consumerGroup": group, "acknowledgments": items})
         expect(all(result["success"] for result in results), "an ack has failed")
 
     def repeated(self, step: Callable[[], object], items: int = 1, steps_max: int = 100_000) -> Cost:
-        """Repeats `step`, which does `items` items, for a second."""
-        time.sleep(SETTLE_SECONDS)
+        """Repeats `step`, which does `items` items, for half a second. The first call lets the broker settle."""
+        time.sleep(0 if self.has_settled else SETTLE_SECONDS)
+        self.has_settled = True
         step()
 
         meter, steps = Meter(self.cpu_seconds), 0
@@ -109,6 +111,9 @@ class Node:
 
     def read_cost(self, path: str, items: int = 1) -> Cost:
         return self.repeated(lambda: self.send("GET", path), items)
+
+    def post_cost(self, path: str, body: object) -> Cost:
+        return self.repeated(lambda: self.send("POST", path, body))
 
 
 class Meter:
