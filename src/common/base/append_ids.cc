@@ -1,5 +1,7 @@
 #include "base/append_ids.h"
 
+#include <cstring>
+
 namespace queen {
 namespace {
 
@@ -35,7 +37,7 @@ std::optional<std::size_t> AppendIds::find(std::string_view transaction_id, cons
     return index < count() && derived_hash(index) == hash ? std::optional(index) : std::nullopt;
   }
   for (std::size_t index = 0, end = count(); index < end; ++index)
-    if (bytes.substr(index * sizeof hash, sizeof hash) == hash.view()) return index;
+    if (std::memcmp(bytes.data() + index * sizeof hash, hash.view().data(), sizeof hash) == 0) return index;
   return std::nullopt;
 }
 

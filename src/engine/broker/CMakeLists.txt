@@ -57,7 +57,6 @@ queen_add_module(broker
   pipeline/pipeline.cc
   pipeline/push_encoder.cc
   pipeline/push_flow.cc
-  pipeline/push_merger.cc
   pipeline/stepped.cc
   pipeline/submitter.cc
   pipeline/unreadable_queues.cc
@@ -110,7 +109,6 @@ if(BUILD_TESTING)
     tests/peer_calls_test.cc
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
-    tests/push_merger_test.cc
     tests/queue_reads_test.cc
     tests/recent_messages_test.cc
     tests/reclaimer_test.cc

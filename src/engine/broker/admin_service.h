@@ -40,7 +40,8 @@ class AdminService {
   virtual ~AdminService() = default;
 
   // The following statistics and listings may scan every partition of a tenant, so use them through post().
-  virtual query::QueuesResponse queues(const std::string& tenant, query::QueueDetail detail) = 0;
+  virtual query::QueuesResponse queues(const std::string& tenant, query::QueueDetail detail,
+                                       const query::QueueChoice& choice = {}) = 0;
   virtual query::Resources& resources() = 0;
   virtual query::Groups& groups() = 0;
   virtual Consumers& consumers() = 0;

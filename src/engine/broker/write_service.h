@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <span>
 #include <stop_token>
@@ -63,6 +64,14 @@ struct PushResponse {
   SmallVector<Batch, 1> batches;
 };
 
+// The response to a command in which each batch is the push of another request.
+struct MergedResponse {
+  // Nothing has changed, and the cause may lie with one batch. Each push must be submitted again by itself.
+  bool must_separate = false;
+  PushResponse response = {};
+  std::map<std::size_t, RequestError> failures = {};  // by batch; these replace its part of `response`
+};
+
 // A request to delete a group's cursors on one queue, or on all queues of the tenant.
 struct GroupDeletion {
   std::string group;
@@ -88,6 +97,9 @@ class WriteService {
 
   // Runs a PushCommand, which is atomic for each partition but not across partitions.
   virtual Task<RequestResult<PushResponse>> push(machine::Command command) = 0;
+  // Runs the pushes of several requests as one command. No two are for the same partition. An error applies
+  // to all of them.
+  virtual Task<RequestResult<MergedResponse>> push_merged(machine::Command command) = 0;
 
   // Leases messages and reads them. With `wait`, it waits for messages until shortly before the deadline. A
   // response with empty `parts` means that there were none. If a message cannot be read or does not fit the

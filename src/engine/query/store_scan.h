@@ -81,6 +81,9 @@ class PartitionScan {
   void start_at(Pid from) { from_ = from; }
   // Lets the scan of a queue pass over partitions that were last written before this time.
   void skip_older_than(std::optional<std::int64_t> us) { since_us_ = us; }
+  // Lets it pass over partitions that the store's indexes show to be of no interest; see TypedTables.
+  enum class Only : std::uint8_t { all, unsettled, held };
+  void visit_only(Only kind) { only_ = kind; }
 
   // Calls `visit(pid, partition)` for the next batch of partitions under the store's lock. Returns false when
   // none remain or `visit` returned false.
@@ -104,12 +107,15 @@ class PartitionScan {
  private:
   std::optional<Pid> next(const store::Store& rows) const {
     if (!queue_) return rows.next_pid(from_);
+    if (only_ == Only::unsettled) return rows.next_unsettled(*queue_, from_);
+    if (only_ == Only::held) return rows.next_held(*queue_, from_);
     return since_us_ ? rows.next_written(*queue_, from_, *since_us_) : rows.next_partition(*queue_, from_);
   }
 
   const store::SharedStore& store_;
   std::optional<store::QueueId> queue_;
   std::optional<std::int64_t> since_us_;
+  Only only_ = Only::all;
   Pid from_;
 };
 

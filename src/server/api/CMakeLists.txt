@@ -32,6 +32,7 @@ queen_add_module(api
   routes/placement.cc
   routes/pop.cc
   routes/push.cc
+  routes/push_merger.cc
   routes/queues.cc
   routes/redrives.cc
   routes/retention.cc
@@ -59,6 +60,7 @@ if(BUILD_TESTING)
     tests/locks_test.cc
     tests/openapi_test.cc
     tests/pop_test.cc
+    tests/push_merger_test.cc
     tests/push_test.cc
     tests/reads_test.cc
     tests/resources_test.cc

@@ -3,6 +3,7 @@
 #include "api/relayed.h"
 #include "api/route.h"
 #include "base/async/fair_pool.h"
+#include "base/async/frame_allocator.h"
 #include "broker/proxy_tenant.h"
 
 namespace queen::api {
@@ -172,7 +173,7 @@ struct Endpoint : std::enable_shared_from_this<Endpoint> {
     SharedContext relayed = std::static_pointer_cast<Context>(std::move(received.relayed));
     const bool spreads = in_every_group && !relayed;
     const auto request =
-        std::make_shared<Request>(route, contexts->find(0), std::move(received), std::move(responder));
+        make_pooled<Request>(route, contexts->find(0), std::move(received), std::move(responder));
     request->keep_alive = shared_from_this();
     Destination to = destination_of(*request, *contexts, std::move(relayed));
     if (!to.rejection && !to.context) return start(relay_request(request, to.group, to.node));

@@ -222,6 +222,10 @@ std::int64_t Request::deadline_us() {
   return deadline_us_;
 }
 
+std::int64_t Request::timeout_at_us() {
+  return with_grace(*context, deadline_us());
+}
+
 request::Deadlines::Timer Request::expire_at(std::int64_t mono_us) {
   return context->deadlines.add(
       with_grace(*context, mono_us),

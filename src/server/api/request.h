@@ -112,6 +112,8 @@ class Request : public std::enable_shared_from_this<Request> {
   // The deadline on the monotonic clock. Unless it is set, it is DEFAULT_TIMEOUT after its first use.
   std::int64_t deadline_us();
   void set_timeout_ms(std::int64_t timeout_ms) { deadline_us_ = context->deadline_us(timeout_ms); }
+  // When the client gets `timeout`, which in a cluster is a little after the deadline.
+  std::int64_t timeout_at_us();
   // The text of the error `timeout`; static storage.
   std::string_view timeout_text = "the deadline passed; the call may still take effect";
   // Responds with `timeout` at `mono_us`, unless the result is destroyed before.

@@ -1,12 +1,14 @@
-// Second orders of two ordered tables, for reads that would otherwise visit every row.
+// Second orders and totals of ordered tables, for reads that would otherwise visit every row.
 //
 // They are a function of the rows, and exist only in memory: the store updates them with each write, and
 // builds them at boot. The planner does not use them, so an overlay has none.
 #pragma once
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <string>
+#include <unordered_map>
 
 #include "base/function_ref.h"
 #include "store/schema/key_codec.h"
@@ -63,11 +65,39 @@ class KeySet {
   const std::unique_ptr<detail::Table> table_;
 };
 
+// The size of each tenant's rows in one table.
+class TenantBytes {
+ public:
+  void add(std::string_view tenant, std::int64_t bytes);
+  std::uint64_t of(std::string_view tenant) const;
+
+ private:
+  std::map<std::string, std::int64_t, std::less<>> bytes_;  // never 0
+};
+
+// Counts the distinct messages that have events under each trace name.
+class TracedMessages {
+ public:
+  // `key` and `value` are those of a row of kTraceNames.
+  void add(BytesView key, BytesView value);
+  void remove(BytesView key, BytesView value);
+  // `prefix` is the encoded tenant and name.
+  std::size_t count(BytesView prefix) const;
+
+ private:
+  using Events = std::unordered_map<std::uint64_t, std::uint32_t>;  // by the hash of their message
+  std::map<Bytes, Events, std::less<>> names_;
+};
+
 struct RowIndexes {
   KeySet failures, windows;
+  TenantBytes kv_bytes;     // of keys and values
+  TenantBytes timer_bytes;  // of keys and rows
+  TracedMessages traced;
 
   static bool cover(Keyspace keyspace) {
-    return keyspace == Keyspace::dlq || keyspace == Keyspace::streams_state;
+    return keyspace == Keyspace::dlq || keyspace == Keyspace::streams_state || keyspace == Keyspace::kv ||
+           keyspace == Keyspace::timers || keyspace == Keyspace::trace_names;
   }
   // `before` and `after` are the row's values, if it exists. One that does not decode is in no index.
   void update(Keyspace keyspace, BytesView key, std::optional<BytesView> before,

@@ -2,7 +2,6 @@
 // wakes the receiver, which pays its fixed costs for that item alone, often on the sender's core.
 #pragma once
 
-#include <memory>
 #include <utility>
 
 #include "base/small_vector.h"
@@ -10,14 +9,10 @@
 
 namespace queen {
 
-class Executor;
-
 // While one exists, its thread must not wait for work that it has posted. Batches may nest.
 class WakeBatch {
  public:
-  // `home` runs work on this thread, or is null.
-  explicit WakeBatch(std::shared_ptr<Executor> home = nullptr)
-      : outer_(std::exchange(current, this)), home_(std::move(home)) {}
+  WakeBatch() : outer_(std::exchange(current, this)) {}
   ~WakeBatch() {
     flush();
     current = outer_;
@@ -31,9 +26,6 @@ class WakeBatch {
     current->wakes_.push_back(std::move(wake));
   }
 
-  // Returns where the results of this thread's batch are best received, or null.
-  static std::shared_ptr<Executor> home() { return current != nullptr ? current->home_ : nullptr; }
-
   // A call may add further ones, which follow it.
   void flush() {
     for (std::size_t i = 0; i < wakes_.size(); ++i) std::exchange(wakes_[i], nullptr)();
@@ -44,7 +36,6 @@ class WakeBatch {
   static inline thread_local WakeBatch* current = nullptr;
 
   WakeBatch* const outer_;
-  const std::shared_ptr<Executor> home_;
   SmallVector<UniqueFunction<void()>, 8> wakes_;
 };
 

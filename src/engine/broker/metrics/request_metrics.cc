@@ -197,6 +197,24 @@ void RequestMetrics::PushCount::operator()(const RequestResult<PushResponse>& re
   }
 }
 
+void RequestMetrics::PushCount::each_batch(const RequestResult<MergedResponse>& merged) const {
+  if (merged && merged->must_separate) return;
+
+  node.add(Op::push_requests, queue_of_batch.size());
+  for (std::size_t i = 0; i < queue_of_batch.size(); ++i) {
+    const CounterHandle& handle = queues[queue_of_batch[i]];
+    if (handle.queue) handle.queue->add(Op::push_requests, 1);
+    if (!merged || merged->failures.contains(i)) {
+      count_error(node, (merged ? merged->failures.at(i) : merged.error()).code);
+      continue;
+    }
+
+    const auto stored = std::ranges::count(merged->response.batches[i], PushItemResponse::Status::queued,
+                                           &PushItemResponse::status);
+    handle.add(Op::push_messages, static_cast<std::uint64_t>(stored));
+  }
+}
+
 RequestMetrics::Count<PopResponse> RequestMetrics::pop(const machine::Command& command) {
   const auto& body = std::get<machine::PopCommand>(command.body);
   CounterHandle queue{&metrics_.node(), nullptr};

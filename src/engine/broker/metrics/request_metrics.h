@@ -19,6 +19,8 @@ class RequestMetrics {
 
   struct PushCount {
     void operator()(const RequestResult<PushResponse>& response) const;
+    // Counts each batch as a request.
+    void each_batch(const RequestResult<MergedResponse>& merged) const;
 
     OpCounters& node;
     SmallVector<CounterHandle, 1> queues{};

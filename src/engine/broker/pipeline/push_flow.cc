@@ -6,8 +6,8 @@
 #include <optional>
 #include <set>
 
+#include "base/invariant.h"
 #include "broker/pipeline/push_encoder.h"
-#include "broker/pipeline/push_merger.h"
 
 namespace queen::broker {
 namespace {
@@ -45,15 +45,12 @@ std::span<machine::PushBatch> limit_fan_out(const store::SharedStore& store, std
   return batches.first(std::max<std::size_t>(count, 1));
 }
 
-}  // namespace
-
+// Returns the leading batches that one command may have, at least one.
 std::span<machine::PushBatch> next_slice(const ReplicaContext& context, std::string_view tenant,
                                          std::span<machine::PushBatch> batches) {
   const Bounds& bounds = context.settings.bounds;
   return limit_fan_out(context.store, tenant, first_slice(batches, bounds), bounds.push_slice_fan_out);
 }
-
-namespace {
 
 // A push to many partitions is committed as several smaller commands. Given that its first `done` batches are
 // committed, moves the next ones into a new command. Returns nullopt if the whole push fits in one.
@@ -153,13 +150,6 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
 
   const std::size_t total = push.batches.size();
   decltype(machine::PushOutcome::batches) committed;
-  if (is_mergeable(command)) {
-    auto outcome = co_await completion<RequestResult<machine::PushOutcome>>(
-        [&](auto done) { submit_merged(submitter, command, std::move(done)); });
-    if (!outcome) co_return std::move(outcome).error();
-    committed = std::move(outcome->batches);
-  }
-
   while (committed.size() < total) {
     auto part = take_slice(command, committed.size(), submitter);
     machine::Command& slice = part ? *part : command;
@@ -181,6 +171,37 @@ Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, con
 
   if (std::ranges::none_of(committed, has_duplicate)) co_return push_response(committed);
   co_return co_await response_with_originals(reader, *submitter.context().threads.readers, committed);
+}
+
+// If the planner rejects the command, as when one queue is full, it has changed nothing. Nor has it after
+// `retry`, as when the ids of one partition cannot be looked up. Any other error is about the node or the
+// log.
+Task<RequestResult<MergedResponse>> push_at_once(const Submitter& submitter, const query::Reader& reader,
+                                                 machine::Command& command) {
+  auto& batches = std::get<machine::PushCommand>(command.body).batches;
+  const std::size_t pushes = batches.size();
+  if (next_slice(submitter.context(), command.tenant, batches).size() < pushes)
+    co_return MergedResponse{.must_separate = true};
+
+  auto result = co_await submitter.try_once(std::move(command));
+  if (result ? !result->ok() : result.error().code == ErrorCode::retry)
+    co_return MergedResponse{.must_separate = true};
+  if (!result) co_return std::move(result).error();
+
+  const std::span<const machine::PushBatchOutcome> outcomes =
+      std::get<machine::PushOutcome>(result->body).batches;
+  INVARIANT(outcomes.size() == pushes, "{} outcomes for {} pushes", outcomes.size(), pushes);
+  MergedResponse out{.response = push_response(outcomes)};
+  for (std::size_t i = 0; i < pushes; ++i) {
+    if (!has_duplicate(outcomes[i])) continue;
+    auto own = co_await response_with_originals(reader, *submitter.context().threads.readers,
+                                                outcomes.subspan(i, 1));
+    if (own)
+      out.response.batches[i] = std::move(own->batches.front());
+    else
+      out.failures.emplace(i, std::move(own).error());
+  }
+  co_return out;
 }
 
 }  // namespace queen::broker

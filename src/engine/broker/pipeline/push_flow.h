@@ -9,15 +9,13 @@ namespace queen::broker {
 
 inline constexpr machine::PushWidth kPushWidthMax{.partitions = 100'000, .queues = 4'096};
 
-// Returns the leading batches that one command may have, at least one.
-std::span<machine::PushBatch> next_slice(const ReplicaContext& context, std::string_view tenant,
-                                         std::span<machine::PushBatch> batches);
-
 // A push to many partitions or queues is committed in slices, one after the other, so that other clients'
 // commands are planned in between. If a slice other than the first fails, the error is `outcome_unknown`.
-// A small push may share a command with others; see push_merger.h.
 // Thread-safe. The arguments are borrowed until the task ends, and `command` is consumed.
 Task<RequestResult<PushResponse>> push_in_slices(const Submitter& submitter, const query::Reader& reader,
+                                                 machine::Command& command);
+// Like that, for WriteService::push_merged(). It takes one log entry or none.
+Task<RequestResult<MergedResponse>> push_at_once(const Submitter& submitter, const query::Reader& reader,
                                                  machine::Command& command);
 
 }  // namespace queen::broker

@@ -116,6 +116,12 @@ class Replica final : public Broker, WriteService, AdminService {
     count(response);
     co_return response;
   }
+  Task<RequestResult<MergedResponse>> push_merged(machine::Command command) override {
+    auto count = counts_.push(command);
+    auto response = co_await push_at_once(submitter_, reader_, command);
+    count.each_batch(response);
+    co_return response;
+  }
   Task<RequestResult<PopResponse>> pop(machine::Command command, bool wait, std::int64_t deadline_mono_us,
                                        PopClient client) override {
     command.deadline_mono_us = deadline_mono_us;
@@ -137,8 +143,9 @@ class Replica final : public Broker, WriteService, AdminService {
     return {context_.settings.entry_bytes_max, context_.settings.zstd_level};
   }
 
-  query::QueuesResponse queues(const std::string& tenant, query::QueueDetail detail) override {
-    return resources_.queues(tenant, detail);
+  query::QueuesResponse queues(const std::string& tenant, query::QueueDetail detail,
+                               const query::QueueChoice& choice) override {
+    return resources_.queues(tenant, detail, choice);
   }
   query::Resources& resources() override { return resources_; }
   query::Groups& groups() override { return groups_; }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "query/browse/dead_letter_scan.h"
 #include "query/store_scan.h"
 #include "store/row_indexes.h"
 
@@ -65,8 +66,8 @@ DeadLetterSelection select_by_rows(const store::SharedStore& rows, const std::st
     newest.add(store::FailureKey::of(std::move(key), head));
   };
 
-  each_row(rows, store::kDlq,
-           filter.queue ? store::kDlq.prefix(tenant, *filter.queue) : store::kDlq.prefix(tenant), visit);
+  DeadLetterScan{.rows = rows, .tenant = tenant, .queue = filter.queue, .partition = filter.partition}.run(
+      visit);
   selection.keys = std::move(newest).keys_after(range.offset);
   return selection;
 }

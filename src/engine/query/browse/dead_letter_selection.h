@@ -10,8 +10,9 @@ struct DeadLetterSelection {
   std::uint64_t total = 0;  // on all pages
 };
 
-// A page by queue, group and time comes from an index. One by partition or error, or for a caller whose
-// grants hide some, tests each dead letter. It releases the store's lock between batches.
+// A page by queue, group and time comes from an index. Any other, or one for a caller whose
+// grants hide some, tests each dead letter of the partition, queue or tenant. It releases the store's lock
+// between batches.
 DeadLetterSelection select_dead_letters(const store::SharedStore& store, const std::string& tenant,
                                         const DeadLetterFilter& filter, const PageRange& range);
 

@@ -4,17 +4,14 @@
 #include <queue>
 
 #include "machine/commands/redrive.h"
+#include "query/browse/dead_letter_scan.h"
 #include "query/browse/dead_letters.h"
-#include "query/store_scan.h"
 
 namespace queen::query {
 
 RedriveSelection select_for_redrive(const store::SharedStore& store, std::string_view tenant,
                                     std::string_view queue, const store::RedriveFilter& filter,
                                     std::size_t oldest_max) {
-  // Few dead letters are read at a time, because log entries cannot be applied while the scan holds the
-  // store's lock.
-  constexpr std::size_t kRowsPerLock = 128;
   DeadLetterFilter wanted{.queue = std::nullopt,
                           .group = filter.group,
                           .partition = filter.partition,
@@ -34,7 +31,6 @@ RedriveSelection select_for_redrive(const store::SharedStore& store, std::string
   const auto visit = [&](const store::View& view,
                          const store::Stored<store::DlqKey, store::DeadLetterRow>& stored) {
     const Uuid id = store::kDlq.parse_last(stored.encoded_key).value();
-    if (!filter.ids.empty() && !std::ranges::binary_search(filter.ids, id)) return true;
     const auto head = stored.row<store::DeadLetterHead>();
     if (!wanted.matches(view, head, stored.value)) return true;
     if (!machine::can_redrive(view, head)) {
@@ -47,7 +43,9 @@ RedriveSelection select_for_redrive(const store::SharedStore& store, std::string
     ++out.later;
     return true;
   };
-  RowScan(store, store::kDlq, store::kDlq.prefix(tenant, queue), kRowsPerLock).run(visit);
+  DeadLetterScan{
+      .rows = store, .tenant = tenant, .queue = queue, .partition = filter.partition, .ids = filter.ids}
+      .run(visit);
 
   for (out.oldest.resize(oldest.size()); !oldest.empty(); oldest.pop())
     out.oldest[oldest.size() - 1] = std::get<Uuid>(oldest.top());

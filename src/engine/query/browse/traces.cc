@@ -7,6 +7,7 @@
 #include "base/table_hash.h"
 #include "query/partition_lookup.h"
 #include "query/store_scan.h"
+#include "store/row_indexes.h"
 #include "store/schema/tables.h"
 
 namespace queen::query {
@@ -106,6 +107,16 @@ TraceName Traces::name_summary(const std::string& tenant, const std::string& nam
   constexpr std::size_t kSequenceBytes = 8;
   TraceName out;
   out.name = name;
+  if (visible.everything()) {
+    const Bytes prefix = store::kTraceNames.prefix(tenant, name), end = after_name(prefix);
+    const auto view = store_.read();
+    out.traces = view->count(store::kTraceNames.keyspace, prefix, end);
+    out.messages = view->indexes().traced.count(prefix);
+    if (const auto last = view->last_at_or_below(store::kTraceNames.keyspace, prefix, end))
+      out.last_seen = store::kTraceNames.fields_of(last->key).created_at;
+    return out;
+  }
+
   std::unordered_set<Hash128, TableHash> messages;
   each_row(store_, store::kTraceNames, store::kTraceNames.prefix(tenant, name),
            [&](const store::View& view, const store::TraceNameKey& at, const Bytes& trace) {

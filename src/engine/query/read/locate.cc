@@ -1,7 +1,9 @@
 // The searches of Reader that return where messages are: the newest ones, and one by its transaction id.
 #include <algorithm>
+#include <boost/unordered/unordered_flat_set.hpp>
 #include <map>
 
+#include "base/time_units.h"
 #include "query/read/reader.h"
 #include "query/store_scan.h"
 
@@ -110,11 +112,41 @@ class Reader::NewestScan {
     latest = std::max(latest, std::pair(row.oldest_live_at.value_or(row.last_created_at), pid));
   }
 
+  // Visits the partitions that were written last, and then those of ever longer periods, until the older ones
+  // cannot have any of the newest messages.
   Status add_queue(const std::string& queue) {
+    constexpr std::int64_t kWidening = 8, kPeriodUsMax = 3650 * kDayUs;
+    boost::unordered_flat_set<std::uint64_t> visited;
+    const std::optional<std::int64_t> last_push_us = last_push_if_indexed(queue);
+
+    for (std::int64_t period_us = kMsUs; last_push_us && period_us < kPeriodUsMax; period_us *= kWidening) {
+      const std::int64_t since_us = std::max(*last_push_us - period_us, oldest_wanted());
+      if (Status added = add_written(queue, since_us, visited); !added || oldest_wanted() >= since_us)
+        return added;
+    }
+    return add_written(queue, std::nullopt, visited);
+  }
+
+  // Returns nullopt if it is better to visit every partition, as note_history() must.
+  std::optional<std::int64_t> last_push_if_indexed(const std::string& name) const {
+    constexpr std::int64_t kPartitionsMin = 64;
+    const auto view = reader_.store_.read();
+    const store::Queue* queue = view->find_queue(query_.tenant, name);
+    if (query_.partition || queue == nullptr || !queue->row || queue->row->read_beyond_retention)
+      return std::nullopt;
+
+    const store::QueueCounters counters = view->counters(queue->id);
+    return counters.partitions >= kPartitionsMin ? std::optional(counters.last_push_us) : std::nullopt;
+  }
+
+  // Adds the partitions that were written at or after `since_us`, unless they are among those `visited`.
+  Status add_written(const std::string& queue, std::optional<std::int64_t> since_us,
+                     boost::unordered_flat_set<std::uint64_t>& visited) {
     std::vector<std::pair<Pid, store::Partition>> found;
     const auto take = [&](const store::View& view, Pid pid, const store::Partition& row) {
       note_history(view, pid, row);
-      if (row.log_start <= row.last_offset && row.last_created_at >= oldest_wanted())
+      if (row.log_start <= row.last_offset && row.last_created_at >= oldest_wanted() &&
+          (since_us ? visited.insert(pid.value).second : !visited.contains(pid.value)))
         found.emplace_back(pid, row);
       return true;
     };
@@ -129,6 +161,7 @@ class Reader::NewestScan {
     // search may read the disk.
     const std::uint64_t queue_id = qlog::Layout::queue_id(query_.tenant, queue).value;
     PartitionScan partitions(reader_.store_, query_.tenant, queue);
+    partitions.skip_older_than(since_us);
     for (bool more = true; more; found.clear()) {
       more = !query_.partition && partitions.step(take);
       for (const auto& [pid, row] : found)

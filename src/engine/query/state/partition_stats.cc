@@ -56,11 +56,18 @@ bool in_ranges(const OffsetRanges& ranges, std::int64_t offset) {
   return found != ranges.end() && found->first <= offset;
 }
 
-CursorReader::CursorReader(const store::View& view, const store::Queue& queue) {
-  store::kGroups.each(view, store::kGroups.prefix(queue.tenant, queue.name), [&](const store::GroupKey& key) {
-    const store::Group& group = *view.find_group(queue.id, key.group);
-    registered_.push_back({group.name, store::subscription_start_us(*group.row)});
-  });
+CursorReader::CursorReader(const store::View& view, const store::Queue& queue,
+                           std::optional<std::string> only)
+    : only_(std::move(only)) {
+  const auto add = [&](std::string_view name) {
+    if (const store::Group* group = view.find_group(queue.id, name); group != nullptr && group->row)
+      registered_.push_back({group->name, store::subscription_start_us(*group->row)});
+  };
+  if (only_)
+    add(*only_);
+  else
+    store::kGroups.each(view, store::kGroups.prefix(queue.tenant, queue.name),
+                        [&](const store::GroupKey& key) { add(key.group); });
 }
 
 const CursorStates& CursorReader::read(const store::View& view, Pid pid, const store::Partition& partition,
@@ -76,12 +83,16 @@ const CursorStates& CursorReader::read(const store::View& view, Pid pid, const s
 
   // The registered groups and the stored cursors are both ordered by name, so one pass merges them.
   auto next = registered_.begin();
-  view.each_cursor(pid, [&](const store::Group& group, const store::CursorRow& row) {
+  const auto add = [&](const store::Group& group, const store::CursorRow& row) {
     for (; next != registered_.end() && next->group.view() <= group.name.view(); ++next)
       if (next->group.view() != group.name.view()) imply(*next);
     cursors_.push_back(state_of(group.name, row, oldest, now_us));
     return true;
-  });
+  };
+  if (!only_)
+    view.each_cursor(pid, add);
+  else if (const store::Group* group = view.find_group(partition.queue, *only_))
+    if (const auto row = view.cursor(pid, group->id)) add(*group, *row);
   std::for_each(next, registered_.end(), imply);
 
   for (CursorState& cursor : cursors_) {
@@ -106,7 +117,7 @@ bool CursorScan::step(Visit visit) {
   now_us_ = 0;
   return partitions_.step([&](const store::View& view, Pid pid, const store::Partition& partition) {
     if (now_us_ == 0) now_us_ = log_time_us(view, clock_);
-    if (!reader_) reader_.emplace(view, *view.queue(partition.queue));
+    if (!reader_) reader_.emplace(view, *view.queue(partition.queue), group_);
     return visit(view, pid, partition, reader_->read(view, pid, partition, now_us_));
   });
 }

@@ -86,7 +86,9 @@ class CursorReader {
     std::int64_t since_us = 0;
   };
 
-  CursorReader(const store::View& view, const store::Queue& queue);
+  // With `only`, it reads the cursors of that group alone.
+  CursorReader(const store::View& view, const store::Queue& queue,
+               std::optional<std::string> only = std::nullopt);
   // Returns the partition's cursors, ordered by group. The result is valid until the next call. A lease
   // counts as live if it ends after `now_us`.
   const CursorStates& read(const store::View& view, Pid pid, const store::Partition& partition,
@@ -94,6 +96,7 @@ class CursorReader {
   const std::vector<Registered>& registered() const { return registered_; }
 
  private:
+  std::optional<std::string> only_;
   std::vector<Registered> registered_;
   CursorStates cursors_;
 };
@@ -144,6 +147,10 @@ class CursorScan {
   CursorScan(const store::SharedStore& store, Clock& clock, std::string_view tenant, std::string_view queue)
       : clock_(clock), partitions_(store, tenant, queue) {}
 
+  // These narrow the scan. Call them before it begins.
+  void skip_settled() { partitions_.visit_only(PartitionScan::Only::unsettled); }
+  void read_only_group(std::string group) { group_ = std::move(group); }
+
   using Visit = FunctionRef<bool(const store::View& view, Pid pid, const store::Partition& partition,
                                  const CursorStates& cursors)>;
   // Visits the next batch of partitions under the store's lock. Returns false when none remain or `visit` has
@@ -158,6 +165,7 @@ class CursorScan {
  private:
   Clock& clock_;
   PartitionScan partitions_;
+  std::optional<std::string> group_;
   std::optional<CursorReader> reader_;
   std::int64_t now_us_ = 0;
 };

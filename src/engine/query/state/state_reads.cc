@@ -70,7 +70,9 @@ std::optional<StateReads::Holds> StateReads::holds(std::string_view tenant, std:
     });
     return true;
   };
-  each_partition(store_, tenant, queue, visit);
+  PartitionScan scan(store_, tenant, queue);
+  scan.visit_only(PartitionScan::Only::held);
+  scan.run(visit);
   return out;
 }
 

@@ -1,7 +1,7 @@
 #include "query/stats/group_reads.h"
 
 #include <algorithm>
-#include <map>
+#include <iterator>
 
 #include "query/state/partition_stats.h"
 #include "query/stats/limits.h"
@@ -11,12 +11,10 @@ namespace queen::query {
 namespace {
 
 void add(GroupOnQueue& sums, const GroupCursor& cursor) {
-  sums.partitions += cursor.implied ? 0 : 1;
   sums.partitions_behind += cursor.lag > 0 ? 1 : 0;
   sums.lag += cursor.lag;
   sums.lag_us_max = std::max(sums.lag_us_max, cursor.lag_us);
   sums.limit = std::max(sums.limit, cursor.limit);
-  sums.consumed = sums.consumed || cursor.total_consumed > 0;
 }
 
 }  // namespace
@@ -70,11 +68,16 @@ void GroupReads::compute_lags(std::uint64_t queue_id, CursorBatch& batch) {
     if (cursor.lag > 0) cursor.lag_us = std::max<std::int64_t>(0, batch.now - cursor.oldest_us);
 }
 
-// Visits a queue's cursors, of one group or all, by partition number. `visit` runs without the store lock.
+// Visits the cursors of one group on a queue, or else those of all groups in the partitions where one may be
+// behind, by partition number. `visit` runs without the store lock.
 void GroupReads::each_cursor(const std::string& tenant, const std::string& queue,
                              const std::optional<std::string>& group, const Visit& visit) {
   const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, queue).value;
   CursorScan scan(store_, clock_, tenant, queue);
+  if (group)
+    scan.read_only_group(*group);
+  else
+    scan.skip_settled();
   CursorBatch batch;
   LimitFinder limits;
 
@@ -85,7 +88,6 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
         [&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
           batch.now = scan.now_us();
           for (const CursorState& cursor : cursors) {
-            if (group && cursor.group.view() != *group) continue;
             add_cursor(view, pid, row, cursor, batch);
             batch.used().back().limit = limits.find(view, pid, row, cursor, batch.now);
           }
@@ -97,37 +99,68 @@ void GroupReads::each_cursor(const std::string& tenant, const std::string& queue
   }
 }
 
-std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
-  // The totals, by group name and then by queue name.
-  std::map<std::string, std::map<std::string, GroupOnQueue>> found;
-  for (const std::string& queue : queue_names(tenant))
-    each_cursor(tenant, queue, std::nullopt,
-                [&](const GroupCursor& cursor) { add(found[cursor.group][queue], cursor); });
-
+// Returns the groups that have a cursor on the queue, or only the group `only`, without their lag.
+std::vector<GroupOnQueue> GroupReads::groups_on(const std::string& tenant, const std::string& queue,
+                                                const std::optional<std::string>& only) const {
   std::vector<GroupOnQueue> out;
-  for (auto& [group, queues] : found) {
-    for (auto& [queue, sums] : queues) {
-      if (sums.partitions == 0) continue;
-      sums.group = group;
-      sums.queue = queue;
-      sums.registration = registration(tenant, queue, group);
-      out.push_back(std::move(sums));
-    }
+  std::vector<std::pair<store::GroupId, std::size_t>> unsure;  // has it consumed? With its index in `out`
+  if (const auto view = store_.read(); const store::Queue* found = view->find_queue(tenant, queue)) {
+    const auto add_group = [&](const store::Group& group) {
+      const std::size_t partitions = view->partitions_read_by(group.id);
+      if (partitions == 0) return;
+      unsure.emplace_back(group.id, out.size());
+      out.push_back({.queue = queue,
+                     .group = group.name.str(),
+                     .registration = group.row,
+                     .cursors = {},
+                     .partitions = partitions});
+    };
+    if (!only)
+      view->each_group(found->id, add_group);
+    else if (const store::Group* group = view->find_group(found->id, *only))
+      add_group(*group);
   }
+  if (out.empty()) return out;
+
+  // The first partition usually answers that for all groups.
+  each_partition(store_, tenant, queue, [&](const store::View& view, Pid pid, const store::Partition&) {
+    std::erase_if(unsure, [&](const auto& group) {
+      const auto cursor = view.cursor(pid, group.first);
+      return out[group.second].consumed = cursor && cursor->total_consumed > 0;
+    });
+    return !unsure.empty();
+  });
+  return out;
+}
+
+std::vector<GroupOnQueue> GroupReads::all(const std::string& tenant) {
+  std::vector<GroupOnQueue> out;
+  for (const std::string& queue : queue_names(tenant)) {
+    std::vector<GroupOnQueue> groups = groups_on(tenant, queue, std::nullopt);
+    if (groups.empty()) continue;
+
+    std::ranges::sort(groups, {}, &GroupOnQueue::group);
+    each_cursor(tenant, queue, std::nullopt, [&](const GroupCursor& cursor) {
+      const auto sums = std::ranges::lower_bound(groups, cursor.group, {}, &GroupOnQueue::group);
+      if (sums != groups.end() && sums->group == cursor.group) add(*sums, cursor);
+    });
+    std::ranges::move(groups, std::back_inserter(out));
+  }
+
+  std::ranges::stable_sort(out, {}, &GroupOnQueue::group);
   return out;
 }
 
 std::vector<GroupOnQueue> GroupReads::one(const std::string& tenant, const std::string& group) {
   std::vector<GroupOnQueue> out;
-  for (const std::string& queue : queue_names(tenant)) {
-    GroupOnQueue on{.queue = queue, .group = group, .registration = {}, .cursors = {}};
-    each_cursor(tenant, queue, group, [&](const GroupCursor& cursor) {
-      add(on, cursor);
-      on.cursors.push_back(cursor);
-    });
-    if (on.partitions == 0) continue;
-    on.registration = registration(tenant, queue, group);
-    out.push_back(std::move(on));
+  for (const std::string& queue : queues_of(tenant, group)) {
+    for (GroupOnQueue& on : groups_on(tenant, queue, group)) {
+      each_cursor(tenant, queue, group, [&](const GroupCursor& cursor) {
+        add(on, cursor);
+        on.cursors.push_back(cursor);
+      });
+      out.push_back(std::move(on));
+    }
   }
   return out;
 }
@@ -198,9 +231,9 @@ std::vector<PositionResponse> GroupReads::positions(
 
 std::vector<std::string> GroupReads::queues_of(const std::string& tenant, const std::string& group) {
   std::vector<std::string> out;
-  for (const std::string& queue : queue_names(tenant)) {
-    if (store::group_of(store_.read(), tenant, queue, group) != nullptr) out.push_back(queue);
-  }
+  each_queue(store_, tenant, [&](const store::View& view, store::QueueKey key) {
+    if (store::group_of(view, tenant, key.queue, group) != nullptr) out.push_back(std::move(key.queue));
+  });
   return out;
 }
 

@@ -49,6 +49,8 @@ class GroupReads final : public Groups {
   std::vector<std::string> queue_names(const std::string& tenant) const;
   std::optional<store::GroupRow> registration(const std::string& tenant, const std::string& queue,
                                               const std::string& group) const;
+  std::vector<GroupOnQueue> groups_on(const std::string& tenant, const std::string& queue,
+                                      const std::optional<std::string>& only) const;
   void each_cursor(const std::string& tenant, const std::string& queue,
                    const std::optional<std::string>& group, const Visit& visit);
   void add_cursor(const store::View& view, Pid pid, const store::Partition& row, const CursorState& state,

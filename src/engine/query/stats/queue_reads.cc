@@ -3,11 +3,13 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <utility>
 
 #include "base/time_units.h"
 #include "query/state/partition_stats.h"
 #include "query/stats/limits.h"
 #include "query/store_scan.h"
+#include "store/row_indexes.h"
 #include "store/schema/tables.h"
 
 namespace queen::query {
@@ -35,6 +37,19 @@ void keep(std::vector<Busy>& heap, Busy busy, std::size_t limit) {
   }
   heap.push_back(std::move(busy));
   std::push_heap(heap.begin(), heap.end(), busier);
+}
+
+// If so, a partition has a backlog only where a group is behind.
+bool every_message_has_a_reader(const store::ReadView& view, std::string_view tenant, std::string_view name) {
+  const store::Queue* queue = view->find_queue(tenant, name);
+  if (queue == nullptr) return false;
+
+  bool found = false;
+  view->each_group(queue->id, [&](const store::Group& group) {
+    found = found || (group.row && group.row->mode == store::GroupMode::all) ||
+            std::cmp_equal(view->partitions_read_by(group.id), view->counters(queue->id).partitions);
+  });
+  return found;
 }
 
 void add_write_times(const store::Partition& row, std::int64_t now_us, QueueActivity& queue) {
@@ -141,14 +156,10 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
   for (const QueueInfo& one : queues) {
     if (!visible({.queue = one.name, .any_partition = true})) continue;
     const std::uint64_t queue_id = qlog::Layout::queue_id(tenant, one.name).value;
-    CursorScan scan(store_, clock_, tenant, one.name);
-    scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
-      if (!visible({one.name, view.partition_name(pid)})) return true;
-      out.truncated = scanned == partitions_max;
-      if (out.truncated) return false;
-      ++scanned;
-      out.now_us = scan.now_us();
 
+    // Returns false if the partition is not among the busiest so far.
+    const auto offer = [&](const store::View& view, Pid pid, const store::Partition& row,
+                           const CursorStates& cursors) {
       // The names of the queue and partition are copied only if the partition is among the busiest so far.
       const MessageStats stats = message_stats(row, cursors);
       Busy busy{.view = {.queue = {},
@@ -161,15 +172,36 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
                 .queue_id = queue_id,
                 .first_unconsumed = first_unconsumed(row, cursors),
                 .last_offset = row.last_offset};
-      if (heap.size() == limit && !busier(busy, heap.front())) return true;
+      if (heap.size() == limit && !busier(busy, heap.front())) return false;
       busy.view.queue = one.name;
       busy.view.name = view.partition_name(pid);
       keep(heap, std::move(busy), limit);
       return true;
+    };
+
+    const bool skips_settled = every_message_has_a_reader(store_.read(), tenant, one.name);
+    CursorScan scan(store_, clock_, tenant, one.name);
+    if (skips_settled) scan.skip_settled();
+    scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      if (!visible({one.name, view.partition_name(pid)})) return true;
+      out.truncated = scanned++ == partitions_max;
+      if (!out.truncated) offer(view, pid, row, cursors);
+      return !out.truncated;
     });
     if (out.truncated) break;
+    if (!skips_settled) continue;
+
+    // The others have no backlog, so those with the lowest ids fill the rest of the list.
+    CursorScan rest(store_, clock_, tenant, one.name);
+    rest.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
+      if (heap.size() == limit && heap.front().view.pending > 0) return false;
+      if (!visible({one.name, view.partition_name(pid)}) || std::ranges::contains(heap, pid, &Busy::pid))
+        return true;
+      return offer(view, pid, row, cursors);
+    });
   }
 
+  out.now_us = log_time_us(store_.read(), clock_);
   std::sort_heap(heap.begin(), heap.end(), busier);
   for (Busy& busy : heap) {
     if (busy.first_unconsumed <= busy.last_offset) {
@@ -432,24 +464,34 @@ void QueueReads::count(const std::string& tenant, QueueSummary& summary) {
   summary.completed = sum.completed();
 }
 
-QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail) {
-  QueuesResponse out;
-  for (auto& [name, row] : queues_of(tenant)) out.queues.push_back({std::move(name), std::move(row)});
+QueuesResponse QueueReads::queues(const std::string& tenant, QueueDetail detail, const QueueChoice& choice) {
+  std::vector<std::pair<std::int64_t, store::QueueId>> newest_first;
+  each_queue(store_, tenant, [&](const store::View& view, const store::QueueKey& key) {
+    if (!choice.has(key.queue)) return;
+    const store::Queue& queue = *view.find_queue(tenant, key.queue);
+    newest_first.emplace_back(queue.row->created_at, queue.id);
+  });
+  std::ranges::stable_sort(newest_first, std::greater<>(), [](const auto& one) { return one.first; });
 
-  if (detail == QueueDetail::counts) {
-    each_row(store_, store::kKv, store::kKv.prefix(tenant),
-             [&](const store::KvKey& name, const store::KvRow& row) {
-               ++out.kv_rows;
-               out.kv_bytes += name.key.size() + row.value.size();
-             });
-    each_row(store_, store::kTimers, store::kTimers.prefix(tenant),
-             [&](const store::Stored<store::TimerKey, store::TimerRow>& timer) {
-               ++out.timer_rows;
-               out.timer_bytes += timer.key().timer.size() + timer.value.size();
-             });
+  QueuesResponse out;
+  out.matching = newest_first.size();
+  choice.cut_page(newest_first);
+  out.queues.reserve(newest_first.size());
+  for (const auto& [created_at, id] : newest_first) {
+    const auto view = store_.read();
+    if (const store::Queue* queue = view->queue(id); queue != nullptr && queue->row)
+      out.queues.push_back({queue->name, *queue->row});
   }
 
-  std::ranges::stable_sort(out.queues, std::greater<>(), [](const auto& one) { return one.row.created_at; });
+  if (detail == QueueDetail::counts) {
+    const auto view = store_.read();
+    const Bytes prefix = store::kKv.prefix(tenant), end = after_name(prefix);  // the same for timers
+    out.kv_rows = view->count(store::kKv.keyspace, prefix, end);
+    out.kv_bytes = view->indexes().kv_bytes.of(tenant);
+    out.timer_rows = view->count(store::kTimers.keyspace, prefix, end);
+    out.timer_bytes = view->indexes().timer_bytes.of(tenant);
+  }
+
   for (auto& queue : out.queues) {
     if (detail == QueueDetail::counts || detail == QueueDetail::stats) {
       count(tenant, queue);

@@ -27,7 +27,7 @@ class QueueReads final : public Resources {
         summaries_(store, logs, clock) {}
 
   // Lists the tenant's queues, newest first, with the statistics that `detail` asks for.
-  QueuesResponse queues(const std::string& tenant, QueueDetail detail);
+  QueuesResponse queues(const std::string& tenant, QueueDetail detail, const QueueChoice& choice = {});
 
   std::optional<QueueView> queue(const std::string& tenant, const std::string& queue,
                                  std::size_t partitions_max) override;

@@ -4,6 +4,7 @@
 
 #include <array>
 
+#include "base/async/frame_allocator.h"
 #include "http/detail/error_responses.h"
 #include "http/detail/response_head.h"
 
@@ -384,7 +385,7 @@ void Connection::dispatch() {
   if (!route_.table) return write_own(not_ready_response());
   if (route_.handler == nullptr) return write_own(not_found_response(request.path));
 
-  auto impl = std::make_shared<Responder::Impl>();
+  auto impl = make_pooled<Responder::Impl>();
   impl->worker = worker_.shared_from_this();
   impl->routes = std::move(route_.table);
   if (route_.filter) impl->filters.push_back(std::exchange(route_.filter, nullptr));
@@ -421,6 +422,10 @@ bool Connection::send_continue() {
   // Earlier responses have been written, so this line normally fits. If not, the connection is closed.
   constexpr std::string_view kLine = "HTTP/1.1 100 Continue\r\n\r\n";
   return stream_.write_some({kLine, {}}) == kLine.size();
+}
+
+bool Connection::only_buffers(const Response& response) {
+  return response.body.size() <= kCopiedBodyBytesMax && !response.undelivered;
 }
 
 void Connection::write(Response response) {

@@ -33,6 +33,9 @@ class Connection final : public WorkerConnection, public std::enable_shared_from
   void evict() override;
   // Takes the response to the current request.
   void write(Response response);
+  // Whether write() calls nothing outside the connection for this response, and sends it at the end of the
+  // turn.
+  static bool only_buffers(const Response& response);
 
   // Runs the disconnect callback. Returns false if none is registered.
   static bool notify_disconnect(Responder::Impl& impl);

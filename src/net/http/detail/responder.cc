@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include "http/detail/connection.h"
 #include "http/detail/error_responses.h"
 #include "http/detail/request_parser.h"
 #include "http/detail/responder_impl.h"
@@ -40,9 +41,17 @@ void Responder::drop_filters() {
 void Responder::send(Response response) {
   const std::shared_ptr<Impl> impl = impl_;
   if (!impl || impl->sent.exchange(true)) return;
+
   // The worker runs the filters: the sender is often the apply thread, for which all writes wait.
-  if (impl->worker && !(impl->worker->on_own_thread() && impl->dispatching))
+  const bool is_on_worker = impl->worker && impl->worker->on_own_thread();
+  if (impl->worker && !(is_on_worker && impl->dispatching)) {
+    // The sender may hold locks, so only a response that runs no other code bypasses the mailbox.
+    if (is_on_worker && impl->connection != nullptr && impl->filters.empty() &&
+        detail::Connection::only_buffers(response))
+      return impl->connection->write(std::move(response));
     return impl->worker->post_response(impl, std::move(response));
+  }
+
   impl->run_filters(response);
   if (impl->done) return impl->done(std::move(response));
   impl->inline_response = std::move(response);

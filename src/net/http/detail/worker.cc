@@ -126,11 +126,13 @@ void Worker::run_turn() {
 void Worker::run_handlers() {
   if (running_.empty()) return;
 
-  WakeBatch wakes({shared_from_this(), &executor()});
-  const std::int64_t wake_us = now_us() + kWakeDelayMaxUs;
+  WakeBatch wakes;
+  std::int64_t wake_us = now_us() + kWakeDelayMaxUs;
   for (const auto& connection : running_) {
     connection->process();
-    if (now_us() >= wake_us) wakes.flush();
+    if (now_us() < wake_us) continue;
+    wakes.flush();
+    wake_us = recent_us() + kWakeDelayMaxUs;
   }
   running_.clear();
 }

@@ -1,6 +1,7 @@
 // Push. The hot path: one scan of the body, one copy of each payload into its partition's frames, and no heap
 // allocation per message beyond growing vectors. Frames are encoded by broker::encode_push().
-#include "api/messages.h"
+#include "api/routes/push.h"
+
 #include "api/resources.h"
 #include "base/message_content.h"
 #include "request/topic_placement.h"
@@ -185,11 +186,16 @@ BOOST_DESCRIBE_STRUCT(PushResult, (), (index, message_id, transaction_id, queue_
   text += '}';
 }
 
-std::size_t count_with_status(const broker::PushResponse& result, broker::PushItemResponse::Status status) {
-  std::int64_t total = 0;
-  for (const auto& batch : result.batches)
-    total += std::ranges::count(batch, status, &broker::PushItemResponse::status);
-  return static_cast<std::size_t>(total);
+const broker::PushItemResponse& result_at(const broker::PushResponse& results,
+                                          const broker::PushItemRef& place) {
+  return results.batches[place.batch][place.index];
+}
+
+std::size_t count_with_status(const StoredItems& stored, broker::PushItemResponse::Status status) {
+  const auto status_at = [&](const broker::PushItemRef& place) {
+    return result_at(stored.results, place).status;
+  };
+  return static_cast<std::size_t>(std::ranges::count(stored.places, status, status_at));
 }
 
 struct PushCounts {
@@ -197,26 +203,7 @@ struct PushCounts {
 };
 BOOST_DESCRIBE_STRUCT(PushCounts, (), (count, queued, duplicate, error))
 
-http::Response render_push(Request& request, const PushBody& body, const broker::PushPlaces& places,
-                           const broker::PushResponse& result) {
-  using enum broker::PushItemResponse::Status;
-  const std::size_t stored = count_with_status(result, queued);
-  if (body.counts_only)
-    return json_response(201,
-                         PushCounts{body.items.size(), stored, count_with_status(result, duplicate),
-                                    count_with_status(result, error)},
-                         stored);
-  constexpr std::size_t kItemBytes = 256;
-  std::string text = request.responder.take_buffer();
-  text.reserve(2 + kItemBytes * body.items.size() + request.size.result_bytes);
-  text += '[';
-  for (std::size_t i = 0; i < body.items.size(); ++i) {
-    const broker::PushItemRef& place = places[i];
-    render_item(text, body.items[i], i, place.id, result.batches[place.batch][place.index]);
-  }
-  text += ']';
-  return text_response(201, std::move(text), stored);
-}
+using PushReply = Reply<std::vector<PushResult>, PushCounts>;
 
 // Looking for topics takes the store's lock, which a push to one partition does not otherwise need. Without
 // keys, grants and a plan, the planner gives such a push the same partition.
@@ -242,40 +229,88 @@ Task<RequestResult<broker::PushResponse>> encode_and_push(Request& request, cons
   return request.wait(request.broker().writes().push(request.command(std::move(encoded.command))));
 }
 
-Task<Reply<std::vector<PushResult>, PushCounts>> push(Request& request) {
-  if (auto error = request.check_memory()) co_return *error;
-  const std::string& text = request.http.body;
-  auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
-  if (!body) co_return body.error();
-  request.report(body->ignored);
-  place_in_topics(request, *body);
-  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, body->items); }))
-    co_return *refusal;
-  if (body->items.empty()) co_return render_push(request, *body, {}, {});
-  if (auto error = check_push_names(*body, request.tenant)) co_return *error;
-  request.size.elements = body->items.size();
-  if (!request.reserve())  // tried first, so that a push that need not wait allocates no second coroutine
-    if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
-  if (auto denial = request.check_content(body->items)) co_return *denial;
-
+Task<PushReply> store(Request& request, PushBody body) {
   request.timeout_text = kWriteTimeout;
   broker::PushPlaces places;
-  auto pushed = co_await encode_and_push(request, *body, places);
+  auto pushed = co_await encode_and_push(request, body, places);
   if (!pushed && pushed.error().code == ErrorCode::encryption_required && request.settings().cipher) {
     if (const auto activated = co_await request.activate_key(); !activated) co_return activated.error();
-    pushed = co_await encode_and_push(request, *body, places);
+    pushed = co_await encode_and_push(request, body, places);
   }
+
   if (!pushed) co_return pushed.error();
-  co_return render_push(request, *body, places, *pushed);
+  co_return render_push(request, {body.items, places, *pushed}, body.counts_only);
+}
+
+Task<PushReply> store_once_memory_is_free(Request& request, PushBody body) {
+  if (const auto room = co_await request.wait_for_memory(); !room) co_return room.error();
+  if (auto denial = request.check_content(body.items)) co_return *denial;
+  co_return co_await store(request, std::move(body));
+}
+
+std::optional<RequestError> check_push(Request& request, PushBody& body) {
+  request.report(body.ignored);
+  place_in_topics(request, body);
+  if (auto refusal = request.authorize([&](Decision& decision) { require(decision, request, body.items); }))
+    return refusal;
+  return check_push_names(body, request.tenant);
+}
+
+// Unlike other handlers it is no coroutine, so that a push which shares a command needs none of its own.
+void push(const std::shared_ptr<Request>& shared) {
+  Request& request = *shared;
+  const auto finish = [&shared](RequestResult<http::Response> result) {
+    binding::Finish{shared}(std::move(result));
+  };
+  if (auto error = request.check_memory()) return finish(*error);
+
+  const std::string& text = request.http.body;
+  auto body = is_binary_push(text) ? parse_binary_body(text, binary_limits(request)) : parse_push(text);
+  if (!body) return finish(body.error());
+  if (auto error = check_push(request, *body)) return finish(*error);
+  if (body->items.empty()) return finish(render_push(request, {{}, {}, {}}, body->counts_only));
+
+  request.size.elements = body->items.size();
+  if (!request.reserve())
+    return start(store_once_memory_is_free(request, *std::move(body)), binding::Finish{shared});
+  if (auto denial = request.check_content(body->items)) return finish(*std::move(denial));
+
+  if (is_mergeable(request, *body)) return store_merged(shared, *std::move(body));
+  store_alone(shared, *std::move(body));
 }
 
 }  // namespace
 
+void store_alone(std::shared_ptr<Request> request, PushBody body) {
+  Task<PushReply> storing = store(*request, std::move(body));
+  start(std::move(storing), binding::Finish{std::move(request)});
+}
+
+http::Response render_push(Request& request, const StoredItems& stored, bool counts_only) {
+  using enum broker::PushItemResponse::Status;
+  const std::size_t count = stored.items.size(), added = count_with_status(stored, queued);
+  if (counts_only)
+    return json_response(
+        201, PushCounts{count, added, count_with_status(stored, duplicate), count_with_status(stored, error)},
+        added);
+
+  constexpr std::size_t kItemBytes = 256;
+  std::string text = request.responder.take_buffer();
+  text.reserve(2 + kItemBytes * count + request.size.result_bytes);
+  text += '[';
+  for (std::size_t i = 0; i < count; ++i)
+    render_item(text, stored.items[i], i, stored.places[i].id, result_at(stored.results, stored.places[i]));
+  text += ']';
+  return text_response(201, std::move(text), added);
+}
+
 std::vector<Route> routes() {
   constexpr Permission kProduce{Access::write_only, Scope::produce, Operation::push};
+  Route only{Method::post, "/api/v1/push", kProduce.growing(), kInInput, Cost::bounded};
+  only.handler = push;
+  binding::declare(only, static_cast<PushReply*>(nullptr));
   return {
-      route<push>(Method::post, "/api/v1/push", kProduce.growing(), kInInput, Cost::bounded)
-          .describe("push", "Store messages",
+      only.describe("push", "Store messages",
                     "Appends each item to its partition and responds once it is durable. It is atomic for "
                     "each partition. Returns one result for each item, in order, or the totals.")
           .body<PushRequest>()

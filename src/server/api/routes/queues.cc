@@ -11,12 +11,6 @@ query::Resources& resources(const Request& request) {
   return request.broker().admin().resources();
 }
 
-query::QueuesResponse queues_of(const Request& request, query::QueueDetail detail) {
-  auto all = request.broker().admin().queues(request.tenant, detail);
-  all.queues = visible_queues(request, std::move(all.queues));
-  return all;
-}
-
 std::int64_t seconds_between(std::int64_t from_us, std::int64_t to_us) {
   return std::max<std::int64_t>(0, to_us - from_us) / kSecondUs;
 }
@@ -37,6 +31,19 @@ struct QueuesQuery : QueueSelection {
       field("stats", "`lanes` is the cheap form, without message counts.").allow_empty()};
 };
 BOOST_DESCRIBE_STRUCT(QueuesQuery, (QueueSelection), (stats))
+
+query::QueuesResponse queues_of(const Request& request, query::QueueDetail detail,
+                                const QueueSelection& in = {}) {
+  const query::QueueChoice choice{.matches =
+                                      [visible = visible_to(request),
+                                       search = lower_ascii(in.search.value_or(""))](std::string_view name) {
+                                        return (search.empty() || lower_ascii(name).contains(search)) &&
+                                               visible({name});
+                                      },
+                                  .offset = static_cast<std::size_t>(in.offset.value_or(0)),
+                                  .limit = static_cast<std::size_t>(in.limit.value_or(INT64_MAX))};
+  return request.broker().admin().queues(request.tenant, detail, choice);
+}
 
 struct Segments {
   std::uint64_t segments;
@@ -82,33 +89,28 @@ struct QueueList {
 BOOST_DESCRIBE_STRUCT(QueueList, (), (queues, total, stats, kv_rows, kv_bytes, timer_rows, timer_bytes))
 
 template <class View>
-QueueList select_queues(const query::QueuesResponse& all, const QueueSelection& in) {
-  const std::string search = lower_ascii(in.search.value_or(""));
+QueueList list_of(const query::QueuesResponse& all, const QueueSelection& in) {
   QueueList out;
-  std::int64_t total = 0;
-  for (const query::QueueSummary& queue : all.queues) {
-    if (lower_ascii(queue.name).find(search) == std::string::npos) continue;
-    const std::int64_t index = total++ - in.offset.value_or(0);
-    if (index < 0 || index >= in.limit.value_or(INT64_MAX)) continue;
+  out.queues.reserve(all.queues.size());
+  for (const query::QueueSummary& queue : all.queues)
     out.queues.push_back(
         View{.source = queue, .partitions = only_if(in.include_partitions, queue.partitions)});
-  }
-  if (in.search || in.limit || in.offset) out.total = total;
+  if (in.search || in.limit || in.offset) out.total = static_cast<std::int64_t>(all.matching);
   return out;
 }
 
 Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
   if (in.stats == "lanes") {
-    const auto all = queues_of(request, query::QueueDetail::partitions);
-    QueueList out = select_queues<QueueLanes>(all, in);
+    const auto all = queues_of(request, query::QueueDetail::partitions, in);
+    QueueList out = list_of<QueueLanes>(all, in);
     out.stats = "lanes";
     return out;
   }
   IgnoredInput ignored;
   if (in.stats) ignored.add("query", "stats");
   request.report(ignored);
-  const auto all = queues_of(request, query::QueueDetail::counts);
-  QueueList out = select_queues<ListedQueue>(all, in);
+  const auto all = queues_of(request, query::QueueDetail::counts, in);
+  QueueList out = list_of<ListedQueue>(all, in);
   if (request.rights().allows(Action::read, Resource::kv(Names::every(), Names::every()))) {
     out.kv_rows = all.kv_rows;
     out.kv_bytes = all.kv_bytes;
@@ -121,8 +123,8 @@ Reply<QueueList> list_queues(Request& request, Query<QueuesQuery> in) {
 }
 
 Reply<QueueList> queue_statistics(Request& request, Query<QueueSelection> in) {
-  const auto all = queues_of(request, query::QueueDetail::stats);
-  return select_queues<ListedQueue>(all, in);
+  const auto all = queues_of(request, query::QueueDetail::stats, in);
+  return list_of<ListedQueue>(all, in);
 }
 
 struct QueueQuery {

@@ -191,6 +191,10 @@ class FakeBroker final : public broker::Broker,
     commands.push_back(std::move(command));
     return completed_by_test(pushes);
   }
+  Task<RequestResult<broker::MergedResponse>> push_merged(machine::Command command) override {
+    commands.push_back(std::move(command));
+    return completed_by_test(merged_pushes);
+  }
   Task<RequestResult<broker::PopResponse>> pop(machine::Command command, bool wait,
                                                std::int64_t deadline_mono_us,
                                                broker::PopClient client) override {
@@ -236,9 +240,14 @@ class FakeBroker final : public broker::Broker,
     changed_requests.assign(entries.begin(), entries.end());
     return changed_response;
   }
-  query::QueuesResponse queues(const std::string&, query::QueueDetail detail) override {
+  query::QueuesResponse queues(const std::string&, query::QueueDetail detail,
+                               const query::QueueChoice& choice) override {
     queues_detail = detail;
-    return queues_response;
+    query::QueuesResponse out = queues_response;
+    std::erase_if(out.queues, [&choice](const query::QueueSummary& one) { return !choice.has(one.name); });
+    out.matching = out.queues.size();
+    choice.cut_page(out.queues);
+    return out;
   }
   Task<RequestResult<broker::GroupDeleted>> delete_group(std::string,
                                                          broker::GroupDeletion deletion) override {
@@ -294,6 +303,7 @@ class FakeBroker final : public broker::Broker,
   std::vector<machine::Command> commands;
   std::deque<OutcomeDone> outcomes;
   std::deque<PushDone> pushes;
+  std::deque<broker::Callback<broker::MergedResponse>> merged_pushes;
   std::uint64_t entry_bytes = 96ULL << 20;
   std::deque<PopDone> pops;
   std::vector<bool> pop_waits;
@@ -348,6 +358,7 @@ struct ApiHarness {
     for (const auto& sent : replies) sent->disconnect();
     broker.outcomes.clear();
     broker.pushes.clear();
+    broker.merged_pushes.clear();
     broker.pops.clear();
     broker.barriers.clear();
     broker.held_work.clear();

@@ -75,5 +75,49 @@ TEST(RowIndexes, WindowsFollowTheirRowsAndAreBuiltAtBoot) {
   EXPECT_EQ(keys_of(booted.indexes().windows), expected);
 }
 
+TEST(RowIndexes, CountTheBytesOfEachTenantsKeysAndTimers) {
+  using namespace std::string_literals;
+  Store store;
+  const auto put = [&](std::string_view tenant, std::string_view key, Bytes value) {
+    KvRow row;
+    row.value = std::move(value);
+    kKv.put(store, {tenant, "name\0space"s, key}, row);
+  };
+  put("a", "k\0y"s, "1234567");
+  put("a", "k\0y"s, "12");
+  put("a", "gone", "12");
+  put("ab", "k", "1");
+  kKv.erase(store, {"a", "name\0space"s, "gone"});
+  EXPECT_EQ(store.indexes().kv_bytes.of("a"), 5U);
+  EXPECT_EQ(store.indexes().kv_bytes.of("ab"), 2U);
+
+  kTimers.put(store, {"a", "q", "t\0"s}, TimerRow{});
+  EXPECT_EQ(store.indexes().timer_bytes.of("a"), 2 + encode_row(TimerRow{}).size());
+  kTimers.erase(store, {"a", "q", "t\0"s});
+  EXPECT_EQ(store.indexes().timer_bytes.of("a"), 0U);
+}
+
+TEST(RowIndexes, CountAMessageOnceUnderEachTraceName) {
+  Store store;
+  const auto put = [&](std::string_view name, std::int64_t at, std::string_view message) {
+    kTraceNames.put(store, {"t", name, at, Uuid()},
+                    kTraces.key("t", Pid{1}, message, static_cast<std::uint64_t>(at)));
+  };
+  const auto count = [&](std::string_view name) {
+    return store.indexes().traced.count(kTraceNames.prefix("t", name));
+  };
+  put("n", 1, "a");
+  put("n", 2, "a");
+  put("n", 3, "b");
+  put("nn", 4, "a");
+  EXPECT_EQ(count("n"), 2U);
+
+  kTraceNames.erase(store, {"t", "n", 1, Uuid()});
+  EXPECT_EQ(count("n"), 2U);
+  kTraceNames.erase(store, {"t", "n", 2, Uuid()});
+  EXPECT_EQ(count("n"), 1U);
+  EXPECT_EQ(count("nn"), 1U);
+}
+
 }  // namespace
 }  // namespace queen::store::row_indexes_test

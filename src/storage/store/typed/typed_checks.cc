@@ -28,6 +28,8 @@ class IndexCheck {
     rows_.queues.each([&](std::uint64_t, const auto& slot) { check_queue(*slot); });
     expect(leases_ == rows_.leases.size(), "the index of leases has {} claims, and the cursors {}",
            rows_.leases.size(), leases_);
+    expect(holds_ == rows_.holds, "the index of holds has {} cursors, and {} are held", rows_.holds.size(),
+           holds_.size());
     return std::move(problems_);
   }
 
@@ -48,6 +50,8 @@ class IndexCheck {
     for (const CursorSlot& cursor : slot.cursors) {
       const GroupId group = cursor.owner->group.id;
       ++cursors_[group];
+      if (!slot.exists()) ++orphans_[group];
+      if (cursor.active && cursor.active->row.held()) holds_.emplace(cursor.owner->group.queue, pid, group);
       if (!cursor.active || !cursor.active->row.worker) continue;
       ++leases_;
       ++leases_of_[group];
@@ -74,6 +78,10 @@ class IndexCheck {
            cursors_[group.id]);
     expect(slot.leases.size() == leases_of_[group.id], "group {} lists {} leases and has {}", name,
            slot.leases.size(), leases_of_[group.id]);
+    expect(slot.orphans == orphans_[group.id], "group {} counts {} cursors of deleted partitions and has {}",
+           name, slot.orphans, orphans_[group.id]);
+    expect(rows_.unregistered.contains({group.queue, group.id}) != group.row.has_value(),
+           "group {} is wrongly listed as registered or not", name);
     expect(group.row || slot.cursors > 0, "group {} has neither a registration nor a cursor", name);
 
     if (const Queue* queue = tables_.queue(group.queue))
@@ -128,7 +136,8 @@ class IndexCheck {
   const TypedTables& tables_;
   const TypedRows& rows_;
   std::map<QueueId, OfQueue> queues_;
-  std::map<GroupId, std::size_t> cursors_, leases_of_;
+  std::map<GroupId, std::size_t> cursors_, orphans_, leases_of_;
+  decltype(TypedRows::holds) holds_;
   std::size_t leases_ = 0;
   std::vector<std::string> problems_;
 };

@@ -142,6 +142,10 @@ GroupSlot& TypedRows::put_group(Group row) {
   }
   if (row.row && !slot->group.row) queue(row.queue)->registered.push_back(slot.get());
   if (!row.row && slot->group.row) std::erase(queue(row.queue)->registered, slot.get());
+  if (row.row)
+    unregistered.erase({row.queue, row.id});
+  else
+    unregistered.emplace(row.queue, row.id);
   slot->group = std::move(row);
   return *slot;
 }
@@ -158,6 +162,7 @@ void TypedRows::erase_group(GroupId id) {
   GroupSlot* slot = group(id);
   INVARIANT(slot->cursors == 0, "group {} is erased before its cursors", slot->group.name.view());
   if (slot->group.row) std::erase(queue(slot->group.queue)->registered, slot);
+  unregistered.erase({slot->group.queue, id});
   group_names.erase(name_hash(slot->group.queue, slot->group.name), id.value);
   groups.erase(id.value);
 }
@@ -187,6 +192,7 @@ std::int64_t TypedRows::erase_partition(Pid pid, PartitionSlot& slot) {
   owner.pids.erase(pid.value);
   owner.write_times.erased(owner.pids, pid);
   owner.partition_names.erase(table_hash(name), pid.value);
+  for (const CursorSlot& cursor : slot.cursors) ++cursor.owner->orphans;
   slot.row = {};
   return resize(Keyspace::partitions, -1, -charged_partition_bytes(name));
 }
@@ -198,6 +204,7 @@ void TypedRows::activate(Pid pid, CursorSlot& slot, const CursorRow& row) {
   slot.active->pid = pid;
   slot.active->group = slot.owner->group.id;
   slot.active->row = row;
+  if (row.held()) holds.emplace(slot.owner->group.queue, pid, slot.owner->group.id);
   if (!row.worker) return;
   leases.insert(*slot.active);
   // Insert into the group's leases, sorted by expiry, with the end as a hint: a new lease usually expires
@@ -208,6 +215,7 @@ void TypedRows::activate(Pid pid, CursorSlot& slot, const CursorRow& row) {
 void TypedRows::deactivate(CursorSlot& slot) {
   auto active = std::move(slot.active);
   if (!active) return;
+  if (active->row.held()) holds.erase({slot.owner->group.queue, active->pid, active->group});
   if (active->is_linked()) {
     leases.erase(leases.iterator_to(*active));
     slot.owner->leases.erase(slot.owner->leases.iterator_to(*active));
@@ -229,6 +237,7 @@ std::pair<CursorSlot&, std::int64_t> TypedRows::put_cursor(Pid pid, PartitionSlo
     at = slot.cursors.emplace(cursor_position(slot, owner));
     at->owner = &owner;
     ++owner.cursors;
+    if (!slot.exists()) ++owner.orphans;
   }
 
   deactivate(*at);
@@ -254,6 +263,7 @@ std::int64_t TypedRows::erase_cursor(PartitionSlot& slot, GroupSlot& owner) {
   slot.cursors.erase(at);
   if (slot.cursors.size() * 4 <= slot.cursors.capacity() * 3) slot.cursors.shrink_to_fit();
   --owner.cursors;
+  if (!slot.exists()) --owner.orphans;
   return resize(Keyspace::cursors, -1, -bytes);
 }
 

@@ -85,7 +85,8 @@ struct ActiveCursor : boost::intrusive::set_base_hook<boost::intrusive::optimize
 struct GroupSlot {
   Group group;
   std::size_t cursors = 0;
-  PidSchedule ready;  // the partitions with unread messages for the group, and when each may be popped
+  std::size_t orphans = 0;  // those of the cursors whose partition has been deleted
+  PidSchedule ready;        // the partitions with unread messages for the group, and when each may be popped
   // While the group's index of poppable partitions (`ready`) is being built, it may lack those from this id
   // on. The ones that it has are correct.
   Pid ready_end = kPidEnd;
@@ -179,6 +180,8 @@ class TypedRows {
   IdArray<PartitionSlot> partitions;
   NameIndex queue_names, group_names;
   boost::intrusive::multiset<ActiveCursor, boost::intrusive::key_of_value<ActiveCursor::Key>> leases;
+  std::set<std::tuple<QueueId, Pid, GroupId>> holds;  // the cursors that are held()
+  std::set<std::pair<QueueId, GroupId>> unregistered;
   std::uint64_t next_id = 1;
 
   // These look up a queue, a group or a group's cursor by id, and return null if there is none.

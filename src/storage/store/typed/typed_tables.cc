@@ -184,6 +184,49 @@ std::optional<Pid> TypedTables::next_written(QueueId queue, Pid from, std::int64
   return found ? std::optional(Pid{*found}) : std::nullopt;
 }
 
+std::optional<Pid> TypedTables::next_held(QueueId queue, Pid from) const {
+  const auto found = typed_->rows.holds.lower_bound({queue, from, GroupId{}});
+  if (found == typed_->rows.holds.end() || std::get<QueueId>(*found) != queue) return std::nullopt;
+  return std::get<Pid>(*found);
+}
+
+// A partition in which a registered group is behind is in its ready set, unless it is held or paused. Nothing
+// is known of an unregistered group, or of one whose ready set is still being built.
+std::optional<Pid> TypedTables::next_unsettled(QueueId queue, Pid from) const {
+  const QueueSlot* slot = typed_->rows.queue(queue);
+  const auto any = next_partition(queue, from);
+  if (!any) return std::nullopt;
+  const auto unregistered = typed_->rows.unregistered.lower_bound({queue, GroupId{}});
+  if (unregistered != typed_->rows.unregistered.end() && unregistered->first == queue) return any;
+
+  Pid lowest = next_held(queue, from).value_or(kPidEnd);
+  for (const GroupSlot* group : slot->registered) {
+    if (lowest == *any || group->ready_end != kPidEnd) return any;
+    lowest = group->ready.next(from, lowest, kNever).pid.value_or(lowest);
+  }
+
+  if (slot->queue.row) {
+    const auto& paused = slot->queue.row->pauses.partitions;
+    const auto next = std::ranges::lower_bound(paused, from, {}, &PartitionPause::pid);
+    if (next != paused.end()) lowest = std::min(lowest, next->pid);
+  }
+  return lowest != kPidEnd ? std::optional(lowest) : std::nullopt;
+}
+
+std::size_t TypedTables::partitions_read_by(GroupId id) const {
+  const GroupSlot* slot = typed_->rows.group(id);
+  return slot != nullptr ? slot->cursors - slot->orphans : 0;
+}
+
+void TypedTables::each_group(QueueId queue, FunctionRef<void(const Group&)> visit) const {
+  if (const QueueSlot* slot = typed_->rows.queue(queue))
+    for (const GroupSlot* registered : slot->registered) visit(registered->group);
+
+  const auto& others = typed_->rows.unregistered;
+  for (auto at = others.lower_bound({queue, GroupId{}}); at != others.end() && at->first == queue; ++at)
+    visit(*group(at->second));
+}
+
 std::optional<Pid> TypedTables::next_pid(Pid from) const {
   std::optional<Pid> found;
   typed_->rows.partitions.scan(from.value, [&](std::uint64_t id, const PartitionSlot&) {

@@ -97,6 +97,14 @@ class TypedTables : public View {
   // One call examines at most a block of 64 ids. If it finds no such write there, it returns the first id of
   // the next block that has one.
   std::optional<Pid> next_written(QueueId queue, Pid from, std::int64_t since_us) const;
+  // Returns the queue's lowest partition id from `from` on in which a cursor is held. It may be deleted.
+  std::optional<Pid> next_held(QueueId queue, Pid from) const;
+  // The same for a partition in which a group may have messages to settle, or is held.
+  std::optional<Pid> next_unsettled(QueueId queue, Pid from) const;
+  // Like cursor_count(), without the cursors of deleted partitions.
+  std::size_t partitions_read_by(GroupId id) const;
+  // Visits the queue's groups, registered or not, in no particular order.
+  void each_group(QueueId queue, FunctionRef<void(const Group&)> visit) const;
 
   // Returns the number of rows and the accounted memory of the table of partitions, cursors or appends, in
   // constant time.
