@@ -14,6 +14,7 @@ if(BUILD_TESTING)
     tests/documents_test.cc
     tests/history_test.cc
     tests/lease_test.cc
+    tests/timeouts_test.cc
     tests/merge_test.cc
     tests/task_adapter_test.cc
     tests/task_assignment_test.cc

@@ -10,6 +10,7 @@ queen_add_module(sink_runtime
   io/backoff.cc
   io/broker_port.cc
   io/calls.cc
+  io/timeouts.cc
   io/yielding_lane.cc
   monitoring/metrics.cc
   monitoring/status.cc

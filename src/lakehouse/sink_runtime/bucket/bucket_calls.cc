@@ -64,8 +64,10 @@ Task<ListedPage> list_page(QueueContext& context, Lease& lease, std::string pref
 // Cancels an upload once this node's lease on the queue may have expired. A node that is cut off from its
 // cluster does not learn that it has lost the lease, but its requests must still end before the queue's next
 // owner stops waiting for them. `uploading` holds the object's key, and expires when the upload ends.
-void cancel_when_overdue(SinkContext& sink, const Lease& lease, std::weak_ptr<const std::string> uploading) {
-  sink.executor.post_after(lease.refresh_every_us(), [&sink, &lease, uploading = std::move(uploading)] {
+Timeouts::Handle cancel_when_overdue(SinkContext& sink, const Lease& lease,
+                                     std::weak_ptr<const std::string> uploading) {
+  const std::int64_t period_us = lease.refresh_every_us() / 10 * 9;  // a timeout may be a tenth late
+  return sink.timeouts.add(period_us, [&sink, &lease, uploading = std::move(uploading)] {
     const auto key = uploading.lock();
     if (!key) return;
     if (lease.overdue()) return sink.store.store().cancel_keys({*key});
@@ -192,8 +194,9 @@ Task<JobResult<void>> put_object(QueueContext& context, Lease& lease, std::strin
     if (context.sink.node.crash_at == CrashPoint::mid_upload)
       options.between_parts = [crash = context.sink.crash] { crash(CrashPoint::mid_upload); };
     const auto uploading = std::make_shared<const std::string>(key);
-    cancel_when_overdue(context.sink, lease, uploading);
+    const Timeouts::Handle watch = cancel_when_overdue(context.sink, lease, uploading);
     auto put = co_await context.sink.store.put(key, body, std::move(options));
+    watch.cancel();
     if (put.ok()) co_return JobResult<void>();
     if (lease.lost()) co_return lost_lease();
 

@@ -89,6 +89,7 @@ struct SinkContext {
   std::size_t queues = 0;  // number of queues that the sink copies, without those known not to exist
   LogRateLimiter limit;
   LeaseRenewer renewer{calls, node.queue_lease_ttl_us(), log};
+  Timeouts timeouts{executor};
   // Set while the broker reports its changes, so that queues may sleep (mirror/run/idle_wait.h).
   std::optional<QuietTime> quiet = {};
   std::size_t polling_queues = 0;  // those that are idle, but not asleep

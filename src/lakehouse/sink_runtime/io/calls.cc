@@ -13,22 +13,15 @@ namespace {
 constexpr std::int64_t kReadTimeoutUs = 30'000'000;
 constexpr std::int64_t kKvTimeoutUs = 10'000'000;
 
-// Returns when a call that starts now times out, up to a tenth late. A timer cannot be cancelled, so each
-// call would wake the executor once more, long after its response. Rounding lets many calls share that
-// wake-up.
-std::int64_t deadline_us(Executor& executor, std::int64_t timeout_us) {
-  const std::int64_t slack_us = timeout_us / 10;
-  return (executor.clock().mono_us() + timeout_us + slack_us - 1) / slack_us * slack_us;
-}
-
 // Starts a call to the broker with begin(callback), and continues on `executor` with the response or a
 // timeout error, whichever arrives first.
 template <class T, class Begin>
-Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_us, const char* what,
-                                       Begin begin) {
-  co_return co_await completion<CallOutcome<T>>([&](auto done) {
+Task<CallOutcome<T>> call_with_timeout(Executor& executor, Timeouts& timeouts, std::int64_t timeout_us,
+                                       const char* what, Begin begin) {
+  Timeouts::Handle timeout;
+  auto result = co_await completion<CallOutcome<T>>([&](auto done) {
     const auto first = std::make_shared<Completer<CallOutcome<T>>>(std::move(done));
-    executor.post_at(deadline_us(executor, timeout_us), [first, timeout_us, what] {
+    timeout = timeouts.add(timeout_us, [first, timeout_us, what] {
       if (!*first) return;
       auto text = fmt::format("{} timed out after {} s", what, timeout_us / 1'000'000);
       (*first)(std::unexpected(CallError{CallFailure::no_response, std::move(text)}));
@@ -39,6 +32,8 @@ Task<CallOutcome<T>> call_with_timeout(Executor& executor, std::int64_t timeout_
       });
     });
   });
+  timeout.cancel();
+  co_return result;
 }
 
 machine::KvOp sink_op(machine::KvKind kind, std::string key) {
@@ -52,15 +47,15 @@ machine::KvOp sink_op(machine::KvKind kind, std::string key) {
 }  // namespace
 
 Task<CallOutcome<ReadResponse>> BrokerCalls::read(std::string queue, ReadRequest request) {
-  co_return co_await call_with_timeout<ReadResponse>(executor_, kReadTimeoutUs, "read", [&](auto done) {
-    port_.read(std::move(queue), std::move(request), std::move(done));
-  });
+  co_return co_await call_with_timeout<ReadResponse>(
+      executor_, timeouts_, kReadTimeoutUs, "read",
+      [&](auto done) { port_.read(std::move(queue), std::move(request), std::move(done)); });
 }
 
 Task<CallOutcome<FetchResponse>> BrokerCalls::fetch(std::string queue, std::vector<FetchRequest> requests) {
   const std::size_t requested = requests.size();
   CallOutcome<FetchResponse> out = co_await call_with_timeout<FetchResponse>(
-      executor_, kReadTimeoutUs, "fetch",
+      executor_, timeouts_, kReadTimeoutUs, "fetch",
       [&](auto done) { port_.fetch(std::move(queue), std::move(requests), std::move(done)); });
   if (out && out->entries.size() != requested) {
     auto text = fmt::format("received {} entries for {} requests", out->entries.size(), requested);
@@ -71,21 +66,22 @@ Task<CallOutcome<FetchResponse>> BrokerCalls::fetch(std::string queue, std::vect
 
 Task<CallOutcome<ChangedPage>> BrokerCalls::changed(std::string queue, ChangedRequest request) {
   co_return co_await call_with_timeout<ChangedPage>(
-      executor_, kReadTimeoutUs, "partitions/changed",
+      executor_, timeouts_, kReadTimeoutUs, "partitions/changed",
       [&](auto done) { port_.changed(std::move(queue), std::move(request), std::move(done)); });
 }
 
 Task<CallOutcome<machine::Nothing>> BrokerCalls::erase(ErasureChange change) {
-  co_return co_await call_with_timeout<machine::Nothing>(executor_, kKvTimeoutUs, "erasure", [&](auto done) {
-    port_.erasures()->submit(std::move(change), std::move(done));
-  });
+  co_return co_await call_with_timeout<machine::Nothing>(
+      executor_, timeouts_, kKvTimeoutUs, "erasure",
+      [&](auto done) { port_.erasures()->submit(std::move(change), std::move(done)); });
 }
 
 Task<CallOutcome<machine::KvOutcome>> BrokerCalls::kv(std::vector<machine::KvOp> ops) {
   const std::size_t requested = ops.size();
   const bool puts = std::ranges::any_of(ops, &machine::KvOp::grows);
   CallOutcome<machine::KvOutcome> out = co_await call_with_timeout<machine::KvOutcome>(
-      executor_, kKvTimeoutUs, "kv", [&](auto done) { port_.kv(std::move(ops), std::move(done)); });
+      executor_, timeouts_, kKvTimeoutUs, "kv",
+      [&](auto done) { port_.kv(std::move(ops), std::move(done)); });
   const bool readable = !out || out->failed_index || out->ops.size() == requested;
   if (!readable) {
     auto text = fmt::format("received {} results for {} operations", out->ops.size(), requested);
@@ -106,7 +102,7 @@ Task<CallOutcome<machine::KvOpOutcome>> BrokerCalls::kv_one(machine::KvOp op) {
 
 Task<CallOutcome<std::vector<std::string>>> BrokerCalls::list_queues() {
   using Names = std::vector<std::string>;
-  co_return co_await call_with_timeout<Names>(executor_, kReadTimeoutUs, "the list of queues",
+  co_return co_await call_with_timeout<Names>(executor_, timeouts_, kReadTimeoutUs, "the list of queues",
                                               [&](auto done) { port_.list_queues(std::move(done)); });
 }
 

@@ -11,6 +11,7 @@
 #include "base/async/task.h"
 #include "s3/object_store.h"
 #include "sink_runtime/io/broker_port.h"
+#include "sink_runtime/io/timeouts.h"
 
 namespace queen::sink {
 
@@ -62,6 +63,7 @@ class BrokerCalls {
   BrokerPort& port_;
   Executor& executor_;
   const OnKv on_kv_;
+  Timeouts timeouts_{executor_};
 };
 
 // Makes single requests to the bucket as coroutines, each of which resumes on the sink's executor.
