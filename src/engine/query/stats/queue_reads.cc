@@ -182,11 +182,14 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
     const bool skips_settled = every_message_has_a_reader(store_.read(), tenant, one.name);
     CursorScan scan(store_, clock_, tenant, one.name);
     if (skips_settled) scan.skip_settled();
+    std::vector<Pid> offered;  // ascending
     scan.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
       if (!visible({one.name, view.partition_name(pid)})) return true;
       out.truncated = scanned++ == partitions_max;
-      if (!out.truncated) offer(view, pid, row, cursors);
-      return !out.truncated;
+      if (out.truncated) return false;
+      offered.push_back(pid);
+      offer(view, pid, row, cursors);
+      return true;
     });
     if (out.truncated) break;
     if (!skips_settled) continue;
@@ -195,10 +198,12 @@ RequestResult<std::optional<BusyView>> QueueReads::busiest(const std::string& te
     CursorScan rest(store_, clock_, tenant, one.name);
     rest.run([&](const store::View& view, Pid pid, const store::Partition& row, const CursorStates& cursors) {
       if (heap.size() == limit && heap.front().view.pending > 0) return false;
-      if (!visible({one.name, view.partition_name(pid)}) || std::ranges::contains(heap, pid, &Busy::pid))
+      if (!visible({one.name, view.partition_name(pid)}) || std::ranges::binary_search(offered, pid))
         return true;
-      return offer(view, pid, row, cursors);
+      out.truncated = scanned++ == partitions_max;
+      return !out.truncated && offer(view, pid, row, cursors);
     });
+    if (out.truncated) break;
   }
 
   out.now_us = log_time_us(store_.read(), clock_);

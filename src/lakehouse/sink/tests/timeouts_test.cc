@@ -21,13 +21,13 @@ TEST(Timeouts, ExpireAtMostATenthLateUnlessCancelled) {
   timeouts.add(1000, [&] { timeouts.add(1000, [&] { expired.push_back(3); }); });
   EXPECT_EQ(held.use_count(), 1);
 
-  executor.advance(999);
+  executor.run_for(999);
   EXPECT_TRUE(expired.empty());
-  executor.advance(101);
+  executor.run_for(101);
   EXPECT_EQ(expired, std::vector{1});
 
   first.cancel();
-  executor.advance(1100);
+  executor.run_for(1100);
   EXPECT_EQ(expired, (std::vector{1, 3}));
 }
 

@@ -82,7 +82,7 @@ TEST_F(PushMerger, AnUnknownOutcomeIsReportedToAllAndNothingIsRepeated) {
 TEST_F(PushMerger, AllTimeOutAndAreThenNotStoredAlone) {
   push_in_one_turn({"a", "b"});
   take_commands();
-  timers.advance(61 * kSecondUs);
+  timers.run_for(61 * kSecondUs);
   EXPECT_THAT(body(0), HasSubstr(std::string(kWriteTimeout)));
   EXPECT_THAT(body(1), HasSubstr(std::string(kWriteTimeout)));
 
