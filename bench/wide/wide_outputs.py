@@ -98,7 +98,7 @@ def command_line(node: Node, messages: int) -> Iterator[Figure]:
     lines = node.directory / "orders.ndjson"
     lines.write_text("".join(json.dumps(order(number)) + "\n" for number in range(messages)))
     environment = {"QUEEN_SERVER": f"http://127.0.0.1:{node.server.port}", "HOME": str(node.directory)}
-    commands = {
+    commands: dict[str, list[object]] = {
         "Push a file": ["push", "q", "--file", lines, "--partition-key", "status"],
         "Print a queue": ["tail", "q", "--from", "beginning"],
         "Take a backup": ["backup", node.directory / "backup.tar"],
