@@ -110,6 +110,7 @@ if(BUILD_TESTING)
     tests/pop_flow_test.cc
     tests/push_flow_test.cc
     tests/queue_reads_test.cc
+    tests/merged_push_test.cc
     tests/recent_messages_test.cc
     tests/reclaimer_test.cc
     tests/replica_metrics_test.cc
