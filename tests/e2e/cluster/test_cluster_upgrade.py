@@ -448,10 +448,10 @@ def test_a_large_push_has_sections_only_once_every_node_reads_them(make_cluster)
 
     def push_and_fetch(node, partition):
         items = [{"queue": "q", "partition": partition, "payload": [number] * 100} for number in range(1000)]
-        assert requests.post(f"{node.url}/api/v1/push", json={"items": items}, timeout=30).status_code == 201
+        assert node.post("/api/v1/push", {"items": items}).status_code == 201
         for reader in cluster:
             entries = [{"queue": "q", "partition": partition, "offset": 900}]
-            fetched = requests.post(f"{reader.url}/api/v1/fetch", json={"entries": entries}, timeout=30).json()
+            fetched = reader.post("/api/v1/fetch", {"entries": entries}).json()
             assert fetched["entries"][0]["records"][0]["payload"] == [900] * 100
 
     def has_sections(node):
