@@ -19,7 +19,7 @@ from psycopg import errors
 from backups import back_up, restore
 from postgres import CONNECTORS, Postgres, get_connector, put_connector, require_version, resync_connector
 from sources import Source, repeating, table
-from table_copies import Copies
+from table_copies import Copies, sweeps_of
 from waiting import wait_until
 
 ROUNDS = int(os.environ.get("QUEEN_TEST_REPAIR_ROUNDS", "100"))
@@ -372,6 +372,19 @@ def run_trial(broker, servers: list[Postgres], work, shape: str, rounds: int) ->
 
 def test_a_few_random_rounds_end_with_equal_tables(broker, servers, work):
     run_trial(broker, servers, work, "hash", 3)
+
+
+def test_a_broker_and_its_source_that_are_restored_together_repair_the_copies(broker, servers, work):
+    trial = Trial(broker, servers, work, {"hash": 4}, False)
+    trial.source.database.sql(f"DELETE FROM tasks WHERE id < 10; {insert('tasks', 60, 70)}")
+    trial.copies.assert_equal()
+
+    put_connector(broker, trial.source.name, trial.source.document | {"enabled": False})
+    trial.restore_source()
+    trial.restore_broker()
+    trial.settle()
+
+    assert sweeps_of(trial.copies.compare())
 
 
 @pytest.mark.full

@@ -55,8 +55,9 @@ struct StoredConnector {
   std::uint64_t resyncs = 0;  // how often a resync has been requested
   // How often a resync of one part has been requested, by the name that the engine gives the part.
   std::map<std::string, std::uint64_t> part_resyncs = {};
-  bool deleting = false;    // a source that goes once Worker::release() has succeeded
-  std::string origin = {};  // origin_of() at the last PUT
+  bool deleting = false;       // a source that goes once Worker::release() has succeeded
+  std::string origin = {};     // origin_of() at the last PUT
+  std::uint64_t restores = 0;  // how often a PUT has changed `origin`
 
   // Of the KV row.
   std::uint64_t version = 0;

@@ -23,9 +23,11 @@ struct ConnectorRow {
   bool deleting = false;
   std::string origin;
   wire::Omitted<std::map<std::string, std::uint64_t>> part_resyncs{};
+  wire::Omitted<std::uint64_t> restores{};
 };
 BOOST_DESCRIBE_STRUCT(ConnectorRow, (),
-                      (document, password, reach, has_plan, resyncs, deleting, origin, part_resyncs))
+                      (document, password, reach, has_plan, resyncs, deleting, origin, part_resyncs,
+                       restores))
 
 // A tenant has no NUL, so equal texts have equal parts.
 std::string associated_data(std::string_view tenant, const Document& document) {
@@ -47,6 +49,7 @@ std::string encode_connector(const StoredConnector& connector) {
                    .deleting = connector.deleting,
                    .origin = connector.origin};
   if (!connector.part_resyncs.empty()) row.part_resyncs = connector.part_resyncs;
+  if (connector.restores > 0) row.restores = connector.restores;
   return wire::to_json(row);
 }
 
@@ -65,7 +68,8 @@ Result<StoredConnector> decode_connector(const Engines& engines, std::string_vie
                          .resyncs = row->resyncs,
                          .part_resyncs = row->part_resyncs.value_or(std::map<std::string, std::uint64_t>()),
                          .deleting = row->deleting,
-                         .origin = std::move(row->origin)};
+                         .origin = std::move(row->origin),
+                         .restores = row->restores.value_or(0)};
 }
 
 Standing standing_of(broker::Broker& broker, const StoredConnector& connector) {

@@ -261,6 +261,7 @@ RequestResult<Editor::Preview> Editor::preview(const WantedConnector& wanted) co
 
   out.connector.resyncs = stored->resyncs;
   out.connector.part_resyncs = stored->part_resyncs;
+  out.connector.restores = stored->restores + (stored->origin != out.connector.origin ? 1 : 0);
   out.connector.version = stored->version;
   out.connector.updated_us = stored->updated_us;
   out.changes_secret = unseal(cipher, tenant, *stored) != out.secret;

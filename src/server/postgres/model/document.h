@@ -128,6 +128,7 @@ struct Document {
   std::variant<SourceSettings, SinkSettings> settings;
   std::uint64_t resyncs = 0;                                // how often a resync has been requested
   std::map<std::string, std::uint64_t> table_resyncs = {};  // the same for one table, by TableName::text()
+  std::uint64_t restores = 0;  // how often the connector has been started on restored data
 };
 
 // Returns the queues that a connector writes to or reads, sorted and each once. For a source with an outbox

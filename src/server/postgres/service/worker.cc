@@ -81,6 +81,7 @@ class DatabaseWorker final : public connector::Worker {
     Document document = with_password(stored_.document, password);
     document.resyncs = stored_.resyncs;
     document.table_resyncs = stored_.part_resyncs;
+    document.restores = stored_.restores;
     return document;
   }
 

@@ -98,6 +98,7 @@ class Comparison {
   }
 
   std::string of_notes() const {
+    if (notes_.is_restored) return "the broker has been restored";
     if (notes_.is_incomplete) return "the events of a change are incomplete";
 
     // A column that was dropped and added again has its name and type, and has lost its values.
@@ -249,6 +250,7 @@ bool Notes::add(const Notes& other) {
   has_changed |= add_missing(labels, other.labels, becomes_incomplete);
 
   has_changed |= other.is_truncated && !std::exchange(is_truncated, true);
+  has_changed |= other.is_restored && !std::exchange(is_restored, true);
   has_changed |= becomes_incomplete && !std::exchange(is_incomplete, true);
   return has_changed;
 }

@@ -141,12 +141,13 @@ struct Notes {
   std::vector<std::uint64_t> labels = {};  // see label_id()
   bool is_truncated = false;
   bool is_incomplete = false;  // a change could not be turned into its whole events
+  bool is_restored = false;    // the broker has forgotten events that consumers may have applied
 
   // Returns whether that has changed these notes.
   bool add(const Notes& other);
   bool operator==(const Notes&) const = default;
 };
-BOOST_DESCRIBE_STRUCT(Notes, (), (columns, leaves, labels, is_truncated, is_incomplete))
+BOOST_DESCRIBE_STRUCT(Notes, (), (columns, leaves, labels, is_truncated, is_incomplete, is_restored))
 
 // The rows that may have changed without events.
 struct Doubts {

@@ -99,13 +99,14 @@ struct Pointer {
   std::uint64_t truncates_skipped = 0;
   std::uint64_t node = 0;  // the node that has written the pointer
   wire::Omitted<Watch> watch = {};
+  wire::Omitted<std::uint64_t> restores = {};  // Document::restores when `watch` last took note of it
 
   // Until then the pointer only claims the slot, which may not exist yet.
   bool has_started() const { return position != 0; }
 };
 BOOST_DESCRIBE_STRUCT(Pointer, (),
                       (epoch, resyncs, system_id, slot, position, last, tables, truncates_skipped, node,
-                       watch))
+                       watch, restores))
 
 std::string encode_pointer(const Pointer& pointer);
 // Errors: corrupt.

@@ -185,7 +185,8 @@ class Start {
     if (!slot_) co_return ConnectorError{Code::database, "the slot was dropped as soon as it was made"};
 
     if (!pointer_->has_started()) pointer_->position = slot_->confirmed;
-    const bool gets_watch = is_upgraded_ && !pointer_->watch;
+    const bool is_restored = pointer_->restores.value_or(0) != document_.restores;
+    const bool gets_watch = is_upgraded_ && (!pointer_->watch || is_restored);
     const bool keeps_tables = wire::to_json(pointer_->tables) == wire::to_json(list_.followed);
     if (keeps_tables && list_.rows.empty() && !gets_watch) co_return {};
     if (auto done = co_await set_barrier_of_new_copies(); !done) co_return done;
@@ -194,6 +195,7 @@ class Start {
     std::ranges::move(list_.rows, std::back_inserter(rows));
     pointer_->tables = std::move(list_.followed);
     if (is_upgraded_) pointer_->watch = list_.watch;
+    if (is_upgraded_ && is_restored) pointer_->restores = document_.restores;
     co_return co_await row_.write(*pointer_, std::move(rows));
   }
 

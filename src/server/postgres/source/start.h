@@ -14,6 +14,8 @@
 //   system_changed     the server is not the one of the pointer; see also stream_position.h
 //   publication        an outbox is not the one of the pointer, or has left the publication
 //
+// A restored broker whose slot shows no gap repairs its tables (table_list.cc).
+//
 // Why it is safe. A source confirms only what its pointer has, so its own slot is never beyond it. The slot
 // is compared once the stream has started, when no other reader can move it any more. A later session
 // may have moved it before that, so a gap is reported only if the pointer is still this session's.

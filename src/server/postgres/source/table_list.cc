@@ -203,6 +203,10 @@ class TableLister {
     followed.queue = settings_.tables[index].queue;
     // The database may have been restored before the copy began, which no later transaction would show.
     followed.since = std::min(followed.since, parts_.server.flushed);
+    // If the database went back together with the broker, the slot shows no gap. Consumers and targets still
+    // have the changes that both have lost.
+    if (parts_.pointer.restores.value_or(0) != parts_.document.restores && !followed.outbox && !is_resynced)
+      list_.watch.notes[followed.table].is_restored = true;
     if (is_resynced) {
       followed.resyncs = resyncs_of(settings_.tables[index]);
       followed.add_repairs({.reason = "it has been resynced"}, 0, parts_.context.clock().wall_us(),
