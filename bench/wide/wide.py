@@ -19,13 +19,14 @@ import wide_operations
 import wide_outputs
 import wide_queues
 import wide_state
+import wide_tenants
 from postgres_pipelines import Database
 from report import Goal
 from wide_support import BATCH, Floor, Json, Node, order
 
 SCENARIOS = {
     name: scenario
-    for part in (wide_queues, wide_operations, wide_kafka, wide_state, wide_outputs)
+    for part in (wide_queues, wide_operations, wide_kafka, wide_state, wide_tenants, wide_outputs)
     for name, scenario in part.SCENARIOS.items()
 }
 GROWTH, GROWTH_OF_COST_MAX, GAP_MAX = 10, 2, 5

@@ -3,7 +3,7 @@
 import itertools
 from collections.abc import Callable, Iterator, Mapping
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Consumer, Producer, ShareConsumer, TopicPartition
 from confluent_kafka.admin import AdminClient
 from confluent_kafka.cimpl import NewTopic
 
@@ -35,6 +35,25 @@ def waiting_consumer(node: Node, partitions: int) -> Iterator[Figure]:
         expect(record is not None and record.error() is None, "the consumer has got no record")
 
     yield Figure("Push to a waiting consumer", {Floor.WRITE: 1, Floor.REQUEST: 1}, node.repeated(deliver), "Kafka")
+    consumer.close()
+
+
+def share_group(node: Node, partitions: int) -> Iterator[Figure]:
+    """Each partition is a key of a queue, and has had a record that the group has accepted."""
+    node.push((partition, order(partition)) for partition in range(partitions))
+    while node.pop(batch=1000, options="&autoAck=true&partitions=64"):
+        pass
+
+    consumer = ShareConsumer({"bootstrap.servers": node.kafka_address, "group.id": "g"})
+    consumer.subscribe(["q"])
+    scattered = (number * 7919 % partitions for number in itertools.count())
+
+    def deliver() -> None:
+        node.push([(next(scattered), order(0))])
+        expect(any(list(consumer.poll(1)) for _ in range(PATIENCE_SECONDS)), "the share group has got no record")
+        consumer.commit_sync()
+
+    yield Figure("Push to a share group, and accept", {Floor.WRITE: 3}, node.repeated(deliver), "Kafka")
     consumer.close()
 
 
@@ -86,5 +105,6 @@ def one_topic_of_many(node: Node, topics: int) -> Iterator[Figure]:
 
 SCENARIOS = {
     "kafka": Scenario(waiting_consumer, 100, "partitions", SETTINGS),
+    "share-group": Scenario(share_group, 1000, "partitions", SETTINGS),
     "topics": Scenario(one_topic_of_many, 100, "topics", SETTINGS),
 }

@@ -1,4 +1,4 @@
-"""The scenarios of `scripts/bench wide` for the lake, the PostgreSQL sink and queenctl."""
+"""The scenarios of `scripts/bench wide` for the lake, its catalog, PostgreSQL and queenctl."""
 
 import contextlib
 import json
@@ -79,6 +79,18 @@ def small_windows(node: Node, windows: int) -> Iterator[Figure]:
     yield Figure("A page of windows", PAGE, node.read_cost("/api/v1/lake/queues/q/windows?limit=100"))
 
 
+def catalog(node: Node, tables: int) -> Iterator[Figure]:
+    for number in range(tables):
+        node.push([("p", order(number))], queue=f"q{number or ''}")
+    path = "/iceberg/v1/namespaces/queen/tables"
+    wait_for("the tables", lambda: len(node.get(path)["identifiers"]) == tables, PATIENCE_SECONDS)
+
+    yield Figure("Load a table", {Floor.REQUEST: 2}, node.read_cost(f"{path}/q"), "catalog")
+    yield Figure("List tables, for each", {Floor.MESSAGE: 1}, node.read_cost(path, tables), "catalog")
+    yield Figure("Read one table's columns", READ, node.read_cost("/api/v1/lake/queues/q/columns"))
+    yield Figure("Read the lake's status, for each table", {Floor.MESSAGE: 1}, node.read_cost("/api/v1/lake", tables))
+
+
 def verification(node: Node, rows: int) -> Iterator[Figure]:
     for first in range(0, rows, rows // 4):
         mirror(node, [(number % PARTITIONS, order(number)) for number in range(first, first + rows // 4)])
@@ -156,10 +168,43 @@ def postgres_sink(node: Node, rows: int) -> Iterator[Figure]:
             yield Figure(f"Upsert rows {kind}", {Floor.DATABASE_ROW: 1}, cost, "PostgreSQL sink")
 
 
+def postgres_source(node: Node, rows: int) -> Iterator[Figure]:
+    """Of the broker and the database's connections for it together."""
+    path = "/api/v1/connectors/shop"
+
+    def has_pushed(messages: int) -> bool:
+        return bool((node.get(path).get("status") or {}).get("messages", 0) >= messages)
+
+    with contextlib.ExitStack() as stack:
+        database = Database(stack)
+        database.sql("CREATE TABLE orders (id int PRIMARY KEY, total int, status text, note text)")
+        database.sql(
+            f"INSERT INTO orders SELECT n, n, 'paid', repeat(md5(n::text), 6) FROM generate_series(1, {rows}) n"
+        )
+        source = {
+            "kind": "source",
+            "connection": {"url": f"postgresql://postgres@127.0.0.1:{database.port}/postgres"},
+            "source": {"tables": [{"table": "orders", "queue": "q", "partitionBy": "key"}]},
+        }
+
+        meter = Meter(lambda: node.cpu_seconds() + database.connector_cpu_seconds())
+        node.send("PUT", path, source)
+        wait_for("the copy", lambda: has_pushed(rows), PATIENCE_SECONDS, 0.02)
+        floor = {Floor.DATABASE_ROW: 1}
+        yield Figure("Copy a row to its own partition", floor, meter.cost_of(rows), "PostgreSQL source")
+
+        meter = Meter(meter.cpu_seconds)
+        database.sql("UPDATE orders SET total = total + 1")
+        wait_for("the updates", lambda: has_pushed(2 * rows), PATIENCE_SECONDS, 0.02)
+        yield Figure("Follow an update of each row", floor, meter.cost_of(rows), "PostgreSQL source")
+
+
 SCENARIOS = {
     "sparse-rows": Scenario(sparse_rows, 90, "columns", LAKE_SETTINGS, has_lake=True),
     "small-windows": Scenario(small_windows, 100, "windows", SMALL_WINDOW_SETTINGS, has_lake=True),
+    "catalog": Scenario(catalog, 100, "tables", LAKE_SETTINGS, has_lake=True),
     "verify": Scenario(verification, 4800, "rows", LAKE_SETTINGS, has_lake=True),
     "queenctl": Scenario(command_line, 20_000, "messages"),
     "postgres-sink": Scenario(postgres_sink, 3000, "rows"),
+    "postgres-source": Scenario(postgres_source, 10_000, "rows"),
 }

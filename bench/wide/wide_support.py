@@ -57,6 +57,7 @@ class Node:
     def __init__(self, server: servers.Server, directory: pathlib.Path, kafka_port: int) -> None:
         self.server, self.directory, self.kafka_address = server, directory, f"127.0.0.1:{kafka_port}"
         self.connection = http.client.HTTPConnection("127.0.0.1", server.port, timeout=PATIENCE_SECONDS)
+        self.headers: dict[str, str] = {}
         self.has_settled = False
 
         # Unlike /proc, this clock has nanoseconds and includes the threads that have ended.
@@ -69,7 +70,7 @@ class Node:
         return time.clock_gettime(self.clock)
 
     def send(self, method: str, path: str, body: object = None) -> bytes:
-        self.connection.request(method, path, None if body is None else json.dumps(body).encode())
+        self.connection.request(method, path, None if body is None else json.dumps(body).encode(), self.headers)
         response = self.connection.getresponse()
         text = response.read()
         if response.status >= 300:
