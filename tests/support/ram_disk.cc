@@ -180,6 +180,31 @@ Error no_such(const std::string& path) {
   return {Errc::not_found, path + ": no such file or directory", ENOENT};
 }
 
+class RamVolume final : public Volume {
+ public:
+  explicit RamVolume(std::shared_ptr<State> state) : state_(std::move(state)) {}
+
+  Status sync() override {
+    state_->run_change_hook();
+    const std::lock_guard guard(state_->mutex);
+    if (auto ok = state_->enter(RamOp::sync_volume, State::Kind::change, "/"); !ok) return ok;
+    state_->make_moves_durable([](const State::Move&) { return true; });
+    sync_tree(*state_->root);
+    return {};
+  }
+
+ private:
+  static void sync_tree(RamDisk::Directory& directory) {
+    directory.sync();
+    for (const auto& [name, entry] : directory.now) {
+      if (entry.file) entry.file->sync();
+      if (entry.directory) sync_tree(*entry.directory);
+    }
+  }
+
+  const std::shared_ptr<State> state_;
+};
+
 class RamFile final : public File {
  public:
   RamFile(std::shared_ptr<State> state, std::shared_ptr<RamDisk::Inode> inode, std::string path)
@@ -412,6 +437,10 @@ Result<VolumeUse> RamDisk::volume(const std::string& /*path*/) {
   const std::uint64_t free = state_->free_bytes();
   const std::uint64_t foreign = total * state_->foreign_pct / 100;
   return VolumeUse{.total_bytes = total, .free_bytes = free - std::min(free, foreign)};
+}
+
+std::unique_ptr<Volume> RamDisk::open_volume(const std::string& /*directory*/) {
+  return std::make_unique<RamVolume>(state_);
 }
 
 Result<std::unique_ptr<FileLock>> RamDisk::lock(const std::string& path) {

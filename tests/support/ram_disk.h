@@ -28,6 +28,7 @@ enum class RamOp : std::uint8_t {
   remove_dir,
   sync_dir,
   link,
+  sync_volume,
 };
 
 // Thread-safe. Starts with an empty root directory; `a/b` and `/a/b` are the same path.
@@ -46,6 +47,7 @@ class RamDisk final : public Disk {
   Status remove_dir(const std::string& directory) override;
   Status sync_dir(const std::string& directory) override;
   Result<VolumeUse> volume(const std::string& path) override;
+  std::unique_ptr<Volume> open_volume(const std::string& directory) override;
   Result<std::unique_ptr<FileLock>> lock(const std::string& path) override;
 
   // Simulates a power loss: files revert to their last sync() and directories to their last sync_dir(). Open

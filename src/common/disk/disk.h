@@ -71,6 +71,15 @@ class FileLock {
   virtual ~FileLock() = default;
 };
 
+// A whole file system. All calls block.
+class Volume {
+ public:
+  virtual ~Volume() = default;
+  // Makes every file and directory on it durable (syncfs), also those of other programs. Fails if a write to
+  // any of them has been lost since it was opened; do not call it again then.
+  virtual Status sync() = 0;
+};
+
 // Paths are absolute or relative to the working directory. A change to a directory is durable only after
 // sync_dir() of that directory.
 class Disk {
@@ -95,6 +104,8 @@ class Disk {
   virtual Status remove_dir(const std::string& directory) = 0;  // must be empty
   virtual Status sync_dir(const std::string& directory) = 0;
   virtual Result<VolumeUse> volume(const std::string& path) = 0;
+  // Opens the file system of a directory. Returns null unless it is known to keep the promise of Volume.
+  virtual std::unique_ptr<Volume> open_volume(const std::string& /*directory*/) { return nullptr; }
   // Returns the type of the file system under `path` if its sync or lock guarantees are known to be weak
   // (`nfs`, `smb`, `fuse`, `overlay`), and an empty string otherwise.
   virtual std::string unreliable_file_system(const std::string& /*path*/) { return {}; }

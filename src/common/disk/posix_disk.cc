@@ -8,11 +8,13 @@
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
 #include <chrono>
+#include <cstring>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -160,6 +162,28 @@ class PosixLock final : public FileLock {
   UniqueFd fd_;  // closing it releases the lock
 };
 
+class PosixVolume final : public Volume {
+ public:
+  PosixVolume(UniqueFd fd, std::string path) : fd_(std::move(fd)), path_(std::move(path)) {}
+
+  Status sync() override {
+    if (::syncfs(fd_.get()) != 0) return errno_error("syncfs", path_);
+    // On ext4 without a journal, syncfs writes the metadata after it has flushed the device's cache.
+    if (::fsync(fd_.get()) != 0) return errno_error("fsync", path_);
+    return {};
+  }
+
+ private:
+  UniqueFd fd_;
+  std::string path_;
+};
+
+// Before Linux 5.8, syncfs reports no lost write (syncfs(2)), and before 5.17 no error of the journal.
+bool syncfs_reports_errors() {
+  utsname system{};
+  return ::uname(&system) == 0 && ::strverscmp(system.release, "5.17") >= 0;
+}
+
 int flags_of(Open mode) {
   switch (mode) {
     case Open::read:
@@ -231,6 +255,8 @@ class PosixDisk final : public Disk {
   }
 
   Status make_dirs(const std::string& directory) override {
+    if (::mkdir(directory.c_str(), kDirectoryMode) == 0) return {};
+
     for (std::size_t end = 0; end != std::string::npos;) {
       end = directory.find('/', end + 1);
       const std::string part = directory.substr(0, end);
@@ -274,6 +300,16 @@ class PosixDisk final : public Disk {
     // As in the Use% of df, the free blocks that are reserved for root are neither used nor available.
     return VolumeUse{.total_bytes = (std::uint64_t{use.f_blocks} - use.f_bfree + use.f_bavail) * use.f_frsize,
                      .free_bytes = std::uint64_t{use.f_bavail} * use.f_frsize};
+  }
+
+  std::unique_ptr<Volume> open_volume(const std::string& directory) override {
+    UniqueFd fd(open_retrying(directory, O_RDONLY | O_DIRECTORY));
+    struct statfs info{};
+    if (fd.get() < 0 || ::fstatfs(fd.get(), &info) != 0 || !syncfs_reports_errors()) return nullptr;
+
+    const auto type = static_cast<std::uint32_t>(info.f_type);
+    if (type != EXT4_SUPER_MAGIC && type != XFS_SUPER_MAGIC && type != TMPFS_MAGIC) return nullptr;
+    return std::make_unique<PosixVolume>(std::move(fd), directory);
   }
 
   std::string unreliable_file_system(const std::string& path) override {

@@ -151,8 +151,10 @@ Task<TableResult<void>> TableStore::remove_files(iceberg::SnapshotBuilder& build
 
 Task<TableResult<void>> TableStore::write_manifests(iceberg::SnapshotBuilder& builder) {
   // Combining Iceberg manifests takes memory outside the memory budget, as encoding a data object does, so it
-  // needs one of the node's upload slots too.
-  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
+  // needs an upload slot too.
+  const bool is_small = builder.pending_files() == 1 && builder.merge_inputs().empty();
+  const WindowSlot slot =
+      co_await context_.sink.acquire_window_slot(is_small ? UploadSize::small : UploadSize::any);
   while (builder.pending_files() > 0) {
     std::vector<Bytes> inputs;
     const std::vector<std::string> locations = builder.merge_inputs();

@@ -10,6 +10,7 @@ queen_add_module(s3
   detail/call_queue.cc
   detail/errors.cc
   detail/objects.cc
+  detail/put_groups.cc
   detail/sdk.cc
   detail/transfer.cc
   detail/upload.cc

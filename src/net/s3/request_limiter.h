@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstddef>
+#include <deque>
 #include <functional>
 #include <list>
 #include <thread>
@@ -47,6 +48,8 @@ class RequestLimiter {
 
   // Counts the next call that may start as running and returns its queue, or null.
   Queue* admit() REQUIRES(mutex_);
+  // Returns the queue of the calling thread's next call, or null if the thread should exit.
+  Queue* wait_for_call() REQUIRES(mutex_);
   void work(Threads::iterator self, Queue* queue);
 
   const std::size_t threads_max_;
@@ -55,6 +58,10 @@ class RequestLimiter {
   int free_slots_ GUARDED_BY(mutex_);
   std::list<Queue*> waiting_
       GUARDED_BY(mutex_);  // the queues with waiting calls, least recently served first
+  ConditionVariable admitted_or_closing_;
+  std::size_t idle_threads_ GUARDED_BY(mutex_) = 0;
+  std::deque<Queue*> admitted_ GUARDED_BY(mutex_);  // for the idle threads, so never more than those
+  bool is_closing_ GUARDED_BY(mutex_) = false;
   Threads threads_ GUARDED_BY(mutex_);
   std::thread exited_ GUARDED_BY(mutex_);  // joined by the next thread that exits
 };

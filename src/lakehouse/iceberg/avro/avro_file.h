@@ -17,8 +17,9 @@ std::string avro_field(std::string_view name, int id, std::string_view type);
 std::string avro_optional(std::string_view name, int id, std::string_view type);
 std::string avro_record(std::string_view name, std::initializer_list<std::string> fields);
 
-// `header` is a JSON object of strings, which includes `avro.schema`. `records` are concatenated. The output
-// is compressed with deflate, and depends only on the arguments. Errors: invalid.
+// `header` is a JSON object of strings, which includes `avro.schema`. Each distinct schema stays in memory.
+// `records` are concatenated. The output is compressed with deflate, and depends only on the arguments.
+// Errors: invalid.
 Result<Bytes> encode_avro(std::string_view header, std::string_view records);
 
 // Calls `read` for each record of an untrusted file, until it fails. Time and memory are bounded. Errors:

@@ -29,6 +29,13 @@ bool needs_new_fill(const lake::Columns& current, const Misfits& misfits, const 
           std::ranges::any_of(lake::refills_of(next), is_due));
 }
 
+// A redo reads earlier objects, and decoded values may be much larger than their records.
+UploadSize size_of(const UploadAction& action, const WindowUpload& upload) {
+  constexpr std::uint64_t kSmallWeightMax = 64 << 10;
+  const bool is_small = !action.redo && !upload.decoder && action.plan->weight <= kSmallWeightMax;
+  return is_small ? UploadSize::small : UploadSize::any;
+}
+
 }  // namespace
 
 void CommitSequence::restored(const Restored& restored) {
@@ -114,7 +121,7 @@ Task<JobResult<CommitSequence::Uploaded>> CommitSequence::upload(UploadAction ac
   }
 
   upload.decoder = std::exchange(decoder_, std::nullopt);
-  const WindowSlot slot = co_await context_.sink.acquire_window_slot();
+  const WindowSlot slot = co_await context_.sink.acquire_window_slot(size_of(action, upload));
   upload.reserved_slot = slot.reserved;
   JobResult<void> done;
   if (action.redo) done = co_await prepare_redo(action, upload);

@@ -59,12 +59,19 @@ void RunStatus::keep_times_of_sleep() {
 
 Task<void> RunStatus::refresh_lag(std::int64_t max_age_us) {
   if (context_.now_us() - safe_time_seen_us_ < max_age_us) co_return;
-  ChangedRequest one_row;
-  one_row.limit = 1;
-  const auto page = co_await context_.sink.calls.changed(context_.queue, std::move(one_row));
-  if (!page || page->outcome != Discovered::ok) co_return;
 
-  update_safe_time(page->safe_time);
+  // Thousands of queues may be waiting for their turn, and would each ask for the same time.
+  const std::optional<QuietTime> shared = context_.sink.quiet;
+  if (shared && context_.now_us() - shared->seen_us < max_age_us && !context_.absent) {
+    update_safe_time(shared->safe_time);
+  } else {
+    ChangedRequest one_row;
+    one_row.limit = 1;
+    const auto page = co_await context_.sink.calls.changed(context_.queue, std::move(one_row));
+    if (!page || page->outcome != Discovered::ok) co_return;
+    update_safe_time(page->safe_time);
+  }
+
   report_lag();
   context_.publish();
 }

@@ -15,7 +15,12 @@ Task<void> SinkContext::run_for_partitions(std::size_t partitions, std::function
   if (failure) std::rethrow_exception(failure);
 }
 
-Task<WindowSlot> SinkContext::acquire_window_slot() {
+Task<WindowSlot> SinkContext::acquire_window_slot(UploadSize size) {
+  if (size == UploadSize::small) {
+    AsyncSemaphore::Permit own = co_await small_windows.acquire();
+    co_return WindowSlot{.sink = std::move(own), .node = AsyncSemaphore::Permit(nullptr), .reserved = true};
+  }
+
   AsyncSemaphore::Permit sink_slot = co_await windows.acquire();
   const bool reserved = !shared.windows.available();
   AsyncSemaphore& slots = reserved ? reserved_window : shared.windows;

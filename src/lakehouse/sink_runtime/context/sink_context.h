@@ -37,6 +37,9 @@ inline constexpr int kNodeWindowSlots = 4;
 // How many uploads one sink may run at once: one fewer than the node allows, so that a sink whose bucket
 // hangs cannot block the uploads of other tenants.
 inline constexpr int kSinkWindowSlots = kNodeWindowSlots - 1;
+// How many small uploads one sink may run beside those. Their time is that of the bucket's round trips, so
+// many quiet queues would otherwise wait for each other.
+inline constexpr int kSmallWindowSlots = 128;
 inline constexpr std::int64_t kLogIntervalUs = 5 * kSecondUs;
 
 // The memory budget, concurrency limits and metrics that all sinks of a node share.
@@ -61,8 +64,9 @@ struct SinkNode {
 // Permission to hold one encoded data object in memory without charging it to the memory budget.
 struct WindowSlot {
   AsyncSemaphore::Permit sink, node;
-  bool reserved = false;  // uses the sink's own spare slot, because all of the node's were taken
+  bool reserved = false;  // it is the sink's own and not one of the node's, so the object is charged
 };
+enum class UploadSize : std::uint8_t { small, any };
 
 using RecoveryPermit = std::optional<AsyncSemaphore::Permit>;
 
@@ -102,6 +106,7 @@ struct SinkContext {
   // An upload slot of this sink's own, used when the node has no free slot, so that a sink never waits for
   // another tenant's bucket.
   AsyncSemaphore reserved_window{executor, 1};
+  AsyncSemaphore small_windows{executor, kSmallWindowSlots};
   // Limits concurrent updates of AWS Glue to the number that its HTTP client runs at once.
   AsyncSemaphore glue_attempts{executor, 4};
   // Limits how many queues at once hold lists of files in memory to add earlier windows to their Iceberg
@@ -125,7 +130,7 @@ struct SinkContext {
   // Runs `work`, whose time grows with the number of `partitions`. If they are many it runs on an encoding
   // thread, because the sink's executor also refreshes every lease and must not be held up.
   Task<void> run_for_partitions(std::size_t partitions, std::function<void()> work);
-  Task<WindowSlot> acquire_window_slot();
+  Task<WindowSlot> acquire_window_slot(UploadSize size = UploadSize::any);
   // Waits until no other queue of this sink holds manifests or offsets from the bucket in memory, so that a
   // tenant cannot multiply that memory by its number of queues. If the bucket is the operator's, and so
   // trusted, returns an empty permit at once. Acquire the permit before an upload slot, and do not wait for

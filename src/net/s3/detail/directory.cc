@@ -1,5 +1,9 @@
 // An object is written and synced in the folder `.queen`, which no key can name, and then renamed into place.
 // Other folders exist only while they hold an object, so no name outlives the data that it belongs to.
+//
+// A put has two barriers: its file and its new folders are durable before the rename, and the rename before
+// it returns. Small puts that wait together share both, and many of them sync the whole volume instead of
+// each file and folder.
 #include "s3/directory.h"
 
 #include <fmt/format.h>
@@ -9,10 +13,12 @@
 #include <cerrno>
 #include <climits>
 #include <ranges>
+#include <set>
 
 #include "base/time_units.h"
 #include "disk/paths.h"
 #include "s3/detail/call_queue.h"
+#include "s3/detail/put_groups.h"
 
 namespace queen::s3 {
 namespace {
@@ -49,14 +55,41 @@ Result<PathDetails> inspect_path(const std::string& path) {
   return PathDetails{S_ISDIR(info.st_mode), info.st_mtim.tv_sec * kSecondUs + info.st_mtim.tv_nsec / 1000};
 }
 
-Status make_durable_folder(disk::Disk& disk, const std::string& folder) {
+// The files and folders whose changes are not yet durable.
+struct Unsynced {
+  std::vector<std::unique_ptr<disk::File>> files;
+  std::set<std::string> folders;
+
+  // `volume` may be null, and was opened before the changes.
+  Status sync(disk::Disk& disk, disk::Volume* volume) const {
+    // A sync of the volume also waits for the writes of others, so it has to replace several.
+    constexpr std::size_t kSyncsForVolume = 16;
+    if (volume != nullptr && files.size() + folders.size() >= kSyncsForVolume) return volume->sync();
+
+    for (const auto& file : files)
+      if (Status done = file->sync(); !done) return done;
+    for (const std::string& folder : folders)
+      if (Status done = disk.sync_dir(folder); !done) return done;
+    return {};
+  }
+};
+
+Status make_folder(disk::Disk& disk, const std::string& folder, Unsynced& unsynced) {
   const auto exists = disk.exists(folder);
   if (!exists) return exists.error();
   if (*exists) return {};
+
   const std::string parent = disk::parent_directory(folder);
-  Status done = parent == "/" ? Status() : make_durable_folder(disk, parent);
-  if (done) done = disk.make_dirs(folder);
-  return done ? disk.sync_dir(parent) : done;
+  if (parent != "/")
+    if (Status done = make_folder(disk, parent, unsynced); !done) return done;
+  unsynced.folders.insert(parent);
+  return disk.make_dirs(folder);
+}
+
+Status make_durable_folder(disk::Disk& disk, const std::string& folder) {
+  Unsynced unsynced;
+  const Status done = make_folder(disk, folder, unsynced);
+  return done ? unsynced.sync(disk, nullptr) : done;
 }
 
 // Removes the empty folders under `root`/`folder` and syncs the others, because the sink takes what it finds
@@ -105,21 +138,29 @@ Status check_is_lake_or_empty(disk::Disk& disk, const std::string& directory) {
 // object of the wrong size. Thread-safe.
 class ObjectFiles {
  public:
-  ObjectFiles(disk::Disk& disk, std::string root) : disk_(disk), root_(std::move(root)) {}
+  ObjectFiles(disk::Disk& disk, std::string root)
+      : disk_(disk), root_(std::move(root)), staging_(root_ + kStagingFolder) {}
 
+  // Syncs the file before it takes a lock, since that may take long.
   Result<PutDone> put(const std::string& key, BytesView body, const PutOptions& options) {
-    if (const auto checked = check(key); !checked) return checked.error();
-    const std::string staging = root_ + kStagingFolder;
-    if (const auto checked = inspect_path(staging); !checked) return checked.error();
-    const std::string temporary = fmt::format("{}/{}.tmp", staging, ++temporary_files_);
-    Status done = write(temporary, body, options);
-    if (done) done = publish(temporary, key);
-    if (!done) ignore(disk_.remove_file(temporary), "the next claim removes it");
-    if (done) done = disk_.sync_dir(disk::parent_directory(path_of(key)));
-    // Otherwise a power loss could bring the temporary file back after its records have been erased.
-    const Status forgotten = disk_.sync_dir(staging);
-    if (!done || !forgotten) return (done ? forgotten : done).error();
+    Unsynced unsynced;
+    Staged staged = stage(key, body, options, unsynced);
+    if (staged.status) staged.status = unsynced.sync(disk_, nullptr);
+
+    publish({&staged, 1}, Unsynced(), nullptr);
+    if (!staged.status) return staged.status.error();
     return PutDone();
+  }
+
+  std::vector<Status> put_together(std::span<const GroupedPut> puts) {
+    const auto volume = disk_.open_volume(root_);
+    Unsynced unsynced;
+    std::vector<Staged> group;
+    group.reserve(puts.size());
+    for (const GroupedPut& one : puts) group.push_back(stage(one.key, *one.body, {}, unsynced));
+
+    publish(group, std::move(unsynced), volume.get());
+    return group | std::views::transform(&Staged::status) | std::ranges::to<std::vector>();
   }
 
   // Without a range, reads the whole object.
@@ -187,6 +228,12 @@ class ObjectFiles {
     std::unique_ptr<disk::File> file;  // null if the key is absent
     ObjectDetails details;
   };
+  // A put on its way.
+  struct Staged {
+    std::string key;
+    std::string temporary = {};  // empty if the put has failed before it touched the disk
+    Status status = {};
+  };
   // A listing between two pages. Without it, each page would read and sort its whole folder again.
   struct Walk {
     std::string prefix, after;
@@ -194,6 +241,7 @@ class ObjectFiles {
   };
 
   std::string path_of(const std::string& key) const { return root_ + "/" + key; }
+  std::string folder_of(const std::string& key) const { return disk::parent_directory(path_of(key)); }
 
   // Fails unless the key stays inside the directory.
   Result<PathDetails> check(const std::string& key) const {
@@ -224,31 +272,74 @@ class ObjectFiles {
     return OpenObject{*std::move(file), {*bytes, checked->modified_wall_us}};
   }
 
-  Status write(const std::string& path, BytesView body, const PutOptions& options) {
-    const auto file = disk_.open(path, disk::Open::create_new);
+  Staged stage(const std::string& key, BytesView body, const PutOptions& options, Unsynced& unsynced) {
+    if (const auto checked = check(key); !checked) return {.key = key, .status = checked.error()};
+    if (const auto checked = inspect_path(staging_); !checked) return {.key = key, .status = checked.error()};
+
+    Staged staged{.key = key, .temporary = fmt::format("{}/{}.tmp", staging_, ++temporary_files_)};
+    staged.status = write(staged.temporary, body, options, unsynced);
+    return staged;
+  }
+
+  Status write(const std::string& path, BytesView body, const PutOptions& options, Unsynced& unsynced) {
+    auto file = disk_.open(path, disk::Open::create_new);
     if (!file) return file.error();
     for (std::size_t at = 0; at < body.size(); at += kWriteBytes) {
       if (at > 0 && options.between_parts) options.between_parts();
       if (Status done = (*file)->pwrite(at, body.substr(at, kWriteBytes)); !done) return done;
     }
-    return (*file)->sync();
+    unsynced.files.push_back(*std::move(file));
+    return {};
   }
 
-  Status publish(const std::string& temporary, const std::string& key) {
-    MutexLock folders(folders_mutex_);
-    Status done = make_durable_folder(disk_, disk::parent_directory(path_of(key)));
-    if (done) done = disk_.rename(temporary, path_of(key));
-    // The next put would take a new folder for durable.
-    if (!done) ignore(prune(key), "the failure above is the one to report");
-    folders.unlock();
-    const MutexLock walks(walks_mutex_);
-    walks_.remove_if([&](const Walk& walk) { return key.starts_with(walk.prefix); });
-    return done;
+  // Takes each put to its end, and leaves its result in `status`.
+  void publish(std::span<Staged> group, Unsynced unsynced, disk::Volume* volume) {
+    if (!move_into_place(group, std::move(unsynced), volume)) volume = nullptr;
+
+    Unsynced renames;
+    for (const Staged& one : group) {
+      if (one.temporary.empty()) continue;
+      // Otherwise a power loss could bring the temporary file back after its records have been erased.
+      renames.folders.insert(staging_);
+      if (one.status)
+        renames.folders.insert(folder_of(one.key));
+      else
+        ignore(disk_.remove_file(one.temporary), "the next claim removes it");
+    }
+
+    MutexLock walks(walks_mutex_);
+    for (const Staged& one : group)
+      walks_.remove_if([&](const Walk& walk) { return one.key.starts_with(walk.prefix); });
+    walks.unlock();
+
+    const Status synced = renames.sync(disk_, volume);
+    for (Staged& one : group)
+      if (one.status) one.status = synced;
+  }
+
+  // Returns the result of the sync before the renames.
+  Status move_into_place(std::span<Staged> group, Unsynced unsynced, disk::Volume* volume) {
+    const MutexLock lock(folders_mutex_);
+    std::vector<Staged*> written;
+    for (Staged& one : group) {
+      if (!one.status) continue;
+      written.push_back(&one);
+      one.status = make_folder(disk_, folder_of(one.key), unsynced);
+    }
+
+    const Status synced = unsynced.sync(disk_, volume);
+    for (Staged* one : written)
+      if (one->status) one->status = synced ? disk_.rename(one->temporary, path_of(one->key)) : synced;
+
+    // The next put would take a new folder for durable. This comes last, as the puts may share folders.
+    for (const Staged* one : written)
+      if (!one->status) ignore(prune(one->key), "the failure above is the one to report");
+    return synced;
   }
 
   // Removes the empty folders above the key, and syncs the first one that stays.
   Status prune(const std::string& key) REQUIRES(folders_mutex_) {
-    std::string folder = disk::parent_directory(path_of(key));
+    std::string folder = folder_of(key);
     for (; folder.size() > root_.size(); folder = disk::parent_directory(folder)) {
       Status removed = disk_.remove_dir(folder);
       if (removed || means_absent(removed.error())) continue;
@@ -284,7 +375,7 @@ class ObjectFiles {
   }
 
   disk::Disk& disk_;
-  const std::string root_;
+  const std::string root_, staging_;
   std::atomic<std::uint64_t> temporary_files_ = 0;
   Mutex folders_mutex_;  // held while a folder is empty or not yet durable
   Mutex walks_mutex_;
@@ -304,10 +395,16 @@ S3Error as_store_error(const Error& error) {
 class DirectoryStore final : public ObjectStore {
  public:
   DirectoryStore(ClientSettings settings, disk::Disk& disk)
-      : settings_(std::move(settings)), disk_(disk), files_(disk, settings_.bucket) {}
+      : settings_(std::move(settings)),
+        disk_(disk),
+        files_(disk, settings_.bucket),
+        groups_puts_(disk.open_volume(settings_.bucket) != nullptr) {}
 
   void put(std::string key, std::shared_ptr<const Bytes> body, PutOptions options,
            Done<PutDone> done) override {
+    if (groups_puts_ && body->size() <= kGroupedBytesMax)
+      return groups_.add({std::move(key), std::move(body)}, std::move(done));
+
     submit("put", key, std::move(done), [this, key, body = std::move(body), options = std::move(options)] {
       return files_.put(key, *body, options);
     });
@@ -332,10 +429,34 @@ class DirectoryStore final : public ObjectStore {
     const auto volume = disk_.volume(settings_.bucket);
     return volume ? std::optional(volume->total_bytes) : std::nullopt;
   }
-  void cancel() override { calls_.cancel(); }
-  void cancel_keys(const std::vector<std::string>& prefixes) override { calls_.cancel_keys(prefixes); }
+  void cancel() override {
+    calls_.cancel();
+    groups_.cancel_keys({""});
+  }
+  void cancel_keys(const std::vector<std::string>& prefixes) override {
+    calls_.cancel_keys(prefixes);
+    groups_.cancel_keys(prefixes);
+  }
 
  private:
+  static constexpr std::size_t kGroupedBytesMax = 256 << 10;
+
+  template <class T>
+  void report(std::string_view op, const std::string& key, const CallResult<T>& result) const {
+    const S3Error* error = result ? nullptr : &result.error();
+    if (settings_.on_attempt) settings_.on_attempt({op, error ? error->status : 200, key, error});
+  }
+
+  std::vector<CallResult<PutDone>> put_together(std::span<const GroupedPut> puts) {
+    std::vector<CallResult<PutDone>> results;
+    results.reserve(puts.size());
+    for (const auto& [one, done] : std::views::zip(puts, files_.put_together(puts))) {
+      results.push_back(done.transform([] { return PutDone(); }).transform_error(as_store_error));
+      report("put", one.key, results.back());
+    }
+    return results;
+  }
+
   // A call that has begun runs to its end, so nothing changes on disk after its callback.
   template <class T, class Work>
   void submit(std::string_view op, const std::string& subject, Done<T> done, Work work) {
@@ -343,9 +464,7 @@ class DirectoryStore final : public ObjectStore {
                   [this, op, key = op == "list" ? "" : subject,
                    work = std::move(work)](const std::stop_token&) -> CallResult<T> {
                     CallResult<T> result = work().transform_error(as_store_error);
-                    const S3Error* error = result ? nullptr : &result.error();
-                    if (settings_.on_attempt)
-                      settings_.on_attempt({op, error ? error->status : 200, key, error});
+                    report(op, key, result);
                     return result;
                   });
   }
@@ -353,6 +472,8 @@ class DirectoryStore final : public ObjectStore {
   const ClientSettings settings_;
   disk::Disk& disk_;
   ObjectFiles files_;
+  const bool groups_puts_;  // elsewhere a group would sync its files one after another
+  PutGroups groups_{calls_, std::bind_front(&DirectoryStore::put_together, this)};
   CallQueue calls_{settings_};
 };
 

@@ -1,11 +1,14 @@
 #include "s3/directory.h"
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <filesystem>
 #include <fstream>
 #include <future>
+#include <latch>
 
 #include "support/manual_executor.h"
 #include "support/memory_object_store.h"
@@ -160,6 +163,105 @@ TEST(Directory, APowerLossAtAnyStepKeepsWhatSucceededAndLeavesNothingElse) {
     EXPECT_EQ(*disk.exists("/new/lake/p/erased"), erased.has_value());
     EXPECT_EQ(disk.list("/new/lake/.queen")->size(), 1U);
   }
+}
+
+// Puts that wait behind a first one, and so become one group.
+class GroupOfPuts {
+ public:
+  static constexpr int kPuts = 20;
+  static std::string key(int number) { return fmt::format("p/{}/day/{}", number / 2, number); }
+
+  GroupOfPuts() {
+    disk.before_change([this] {
+      if (!holds_.exchange(false)) return;
+      held_.count_down();
+      released_.wait();
+    });
+    disk.on_call([this](disk::RamOp op) { volume_syncs += op == disk::RamOp::sync_volume ? 1 : 0; });
+    lake.open(disk);
+
+    holds_ = true;
+    add("first");
+    held_.wait();
+    for (int number = 0; number < kPuts; ++number) add(key(number));
+  }
+
+  void add(const std::string& key) {
+    std::promise<Outcome<PutDone>> promise;
+    futures_[key] = promise.get_future();
+    lake.store->put(key, std::make_shared<const Bytes>(key), {},
+                    [promise = std::move(promise)](Outcome<PutDone> outcome) mutable {
+                      promise.set_value(std::move(outcome));
+                    });
+  }
+
+  // Returns the keys whose puts have failed.
+  std::set<std::string> run() {
+    released_.count_down();
+    std::set<std::string> failed;
+    for (auto& [key, future] : futures_)
+      if (!future.get().ok()) failed.insert(key);
+    return failed;
+  }
+
+  std::atomic<int> volume_syncs = 0;
+  disk::RamDisk disk;
+
+ private:
+  std::atomic<bool> holds_ = false;
+  std::latch held_{1}, released_{1};
+  std::map<std::string, std::future<Outcome<PutDone>>> futures_;
+
+ public:
+  Caller lake;  // last, because its store uses the rest
+};
+
+TEST(Directory, APowerLossAtAnyStepOfAGroupKeepsWhatSucceededAndTearsNothing) {
+  bool has_finished = false;
+  for (std::uint64_t run = 0; !has_finished; ++run) {
+    GroupOfPuts group;
+    group.disk.power_off_after(run / 2);
+    const std::set<std::string> failed = group.run();
+    has_finished = failed.empty() && run % 2 == 1;
+    if (has_finished) EXPECT_EQ(group.volume_syncs, 2);
+
+    SeededRandom random(run);
+    if (run % 2 == 0)
+      group.disk.crash();
+    else
+      group.disk.crash_any(random);
+    group.lake.open(group.disk);
+
+    for (int number = 0; number < GroupOfPuts::kPuts; ++number) {
+      const std::string key = GroupOfPuts::key(number);
+      const auto found = group.lake.get(key).value.value();
+      ASSERT_TRUE(found ? *found == key : failed.contains(key)) << key << " in run " << run;
+    }
+    EXPECT_EQ(group.disk.list("/new/lake/.queen")->size(), 1U);
+  }
+}
+
+TEST(Directory, ABadOrCancelledPutOfAGroupFailsAlone) {
+  GroupOfPuts group;
+  group.add("../outside");
+  group.add("first/below-a-file");
+  group.lake.store->cancel_keys({GroupOfPuts::key(7)});
+  group.disk.fail(disk::RamOp::rename, 2, Errc::unavailable, EIO);
+
+  EXPECT_THAT(group.run(),
+              ElementsAre("../outside", "first/below-a-file", GroupOfPuts::key(0), GroupOfPuts::key(7)));
+  group.disk.crash();
+  EXPECT_EQ(group.disk.files().size(), 1 + GroupOfPuts::kPuts - 2 + 1);  // with `first` and the lock
+}
+
+TEST(Directory, AFailedSyncOfTheVolumeFailsItsWholeGroupAndLeavesNothing) {
+  GroupOfPuts group;
+  group.disk.fail(disk::RamOp::sync_volume, 1, Errc::unavailable, EIO);
+
+  EXPECT_EQ(group.run().size(), GroupOfPuts::kPuts);
+  EXPECT_EQ(group.volume_syncs, 1);
+  EXPECT_FALSE(*group.disk.exists("/new/lake/p"));
+  EXPECT_EQ(group.disk.list("/new/lake/.queen")->size(), 1U);
 }
 
 TEST(Directory, WhatIsFoundAfterAKillSurvivesAPowerLoss) {

@@ -7,6 +7,7 @@ mod type_table;
 
 use std::collections::BTreeMap;
 use std::panic::{UnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use apache_avro::writer::datum::GenericDatumWriter;
 use apache_avro::{Codec, Reader, Schema, Writer, types::Value};
@@ -47,6 +48,16 @@ pub struct AvroOutput {
     ok: bool,
 }
 
+/// Parsing a schema takes longer than writing a small file. The callers have only a few, all constant.
+fn parse_once(text: &str) -> Result<Arc<Schema>> {
+    static PARSED: Mutex<BTreeMap<String, Arc<Schema>>> = Mutex::new(BTreeMap::new());
+    let mut parsed = PARSED.lock().unwrap_or_else(PoisonError::into_inner);
+    if !parsed.contains_key(text) {
+        parsed.insert(text.to_owned(), Arc::new(Schema::parse_str(text)?));
+    }
+    Ok(Arc::clone(&parsed[text]))
+}
+
 /// The library's own header has its entries in random order, and drops attributes of the schema.
 fn encode_header(entries: BTreeMap<String, String>) -> Result<Vec<u8>> {
     let entries = entries.into_iter().map(|(key, value)| {
@@ -55,7 +66,7 @@ fn encode_header(entries: BTreeMap<String, String>) -> Result<Vec<u8>> {
             ("value".into(), value.into()),
         ])
     });
-    let schema = Schema::parse_str(HEADER_SCHEMA)?;
+    let schema = parse_once(HEADER_SCHEMA)?;
     let writer = GenericDatumWriter::builder(&schema).build()?;
     let map = writer.write_value_to_vec(Value::Array(entries.collect()))?;
     Ok([MAGIC, &map, &SYNC_MARKER].concat())
@@ -64,7 +75,7 @@ fn encode_header(entries: BTreeMap<String, String>) -> Result<Vec<u8>> {
 fn encode(header: &[u8], records: &[u8]) -> Result<Vec<u8>> {
     let mut header: BTreeMap<String, String> = serde_json::from_slice(header)?;
     header.insert("avro.codec".into(), "deflate".into());
-    let schema = Schema::parse_str(header.get("avro.schema").ok_or("no schema")?)?;
+    let schema = parse_once(header.get("avro.schema").ok_or("no schema")?)?;
     let mut writer = Writer::builder()
         .schema(&schema)
         .writer(encode_header(header)?)
