@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "base/async/wake_batch.h"
+
 namespace queen::sink {
 
 void YieldingLane::post(Work work) {
@@ -18,9 +20,10 @@ void YieldingLane::post_at(std::int64_t mono_us, Work work) {
 }
 
 void YieldingLane::take_turn() {
-  constexpr int kStepsPerTurn = 8;
+  constexpr int kStepsPerTurn = 64;
   constexpr std::int64_t kTurnUs = 1000;  // a step for a table with a thousand columns takes much longer
   const std::int64_t ends_us = clock().mono_us() + kTurnUs;
+  const WakeBatch wakes;  // the broker gets the calls of many queues together
 
   for (int step = 0; step < kStepsPerTurn && (step == 0 || clock().mono_us() < ends_us); ++step) {
     MutexLock lock(mutex_);

@@ -143,8 +143,9 @@ class ObjectFiles {
 
   // Syncs the file before it takes a lock, since that may take long.
   Result<PutDone> put(const std::string& key, BytesView body, const PutOptions& options) {
+    RealFolders real;
     Unsynced unsynced;
-    Staged staged = stage(key, body, options, unsynced);
+    Staged staged = stage(key, body, options, real, unsynced);
     if (staged.status) staged.status = unsynced.sync(disk_, nullptr);
 
     publish({&staged, 1}, Unsynced(), nullptr);
@@ -154,10 +155,11 @@ class ObjectFiles {
 
   std::vector<Status> put_together(std::span<const GroupedPut> puts) {
     const auto volume = disk_.open_volume(root_);
+    RealFolders real;
     Unsynced unsynced;
     std::vector<Staged> group;
     group.reserve(puts.size());
-    for (const GroupedPut& one : puts) group.push_back(stage(one.key, *one.body, {}, unsynced));
+    for (const GroupedPut& one : puts) group.push_back(stage(one.key, *one.body, {}, real, unsynced));
 
     publish(group, std::move(unsynced), volume.get());
     return group | std::views::transform(&Staged::status) | std::ranges::to<std::vector>();
@@ -228,6 +230,8 @@ class ObjectFiles {
     std::unique_ptr<disk::File> file;  // null if the key is absent
     ObjectDetails details;
   };
+  // The parts of keys that one call has found to be no symbolic links.
+  using RealFolders = std::set<std::string_view>;
   // A put on its way.
   struct Staged {
     std::string key;
@@ -245,11 +249,24 @@ class ObjectFiles {
 
   // Fails unless the key stays inside the directory.
   Result<PathDetails> check(const std::string& key) const {
+    RealFolders real;
+    return check(key, real);
+  }
+
+  Result<PathDetails> check(const std::string& key, RealFolders& real) const {
     if (!is_file_key(key))
       return Error{Errc::invalid, fmt::format("the key {:?} cannot name a file in {}", key, root_)};
-    for (auto end = key.find('/');; end = key.find('/', end + 1))
-      if (auto details = inspect_path(path_of(key.substr(0, end))); !details || end == key.npos)
-        return details;
+
+    for (auto end = key.find('/'); end != key.npos; end = key.find('/', end + 1)) {
+      const std::string_view folder(key.data(), end);
+      if (real.contains(folder)) continue;
+
+      const auto details = inspect_path(path_of(std::string(folder)));
+      if (!details) return details;
+      if (!details->folder) return PathDetails();  // so nothing is below it
+      real.insert(folder);
+    }
+    return inspect_path(path_of(key));
   }
 
   // A directory that was moved must not look empty, or an erasure would find nothing left to remove.
@@ -272,9 +289,13 @@ class ObjectFiles {
     return OpenObject{*std::move(file), {*bytes, checked->modified_wall_us}};
   }
 
-  Staged stage(const std::string& key, BytesView body, const PutOptions& options, Unsynced& unsynced) {
-    if (const auto checked = check(key); !checked) return {.key = key, .status = checked.error()};
-    if (const auto checked = inspect_path(staging_); !checked) return {.key = key, .status = checked.error()};
+  Staged stage(const std::string& key, BytesView body, const PutOptions& options, RealFolders& real,
+               Unsynced& unsynced) {
+    if (const auto checked = check(key, real); !checked) return {.key = key, .status = checked.error()};
+    if (!real.contains(kStagingFolder))
+      if (const auto checked = inspect_path(staging_); !checked)
+        return {.key = key, .status = checked.error()};
+    real.insert(kStagingFolder);
 
     Staged staged{.key = key, .temporary = fmt::format("{}/{}.tmp", staging_, ++temporary_files_)};
     staged.status = write(staged.temporary, body, options, unsynced);
