@@ -56,7 +56,7 @@ struct PushGroup {
   std::vector<broker::PushItem> items;
 
   PushGroup() {
-    constexpr std::size_t kUsualPushes = 32;
+    constexpr std::size_t kUsualPushes = 6;  // and few enough for the allocator's thread cache
     pushes.reserve(kUsualPushes);
     items.reserve(kUsualPushes);
   }
