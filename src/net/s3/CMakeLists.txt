@@ -12,6 +12,7 @@ queen_add_module(s3
   detail/objects.cc
   detail/put_groups.cc
   detail/sdk.cc
+  detail/sync_barrier.cc
   detail/transfer.cc
   detail/upload.cc
   detail/xml.cc)

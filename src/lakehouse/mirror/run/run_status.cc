@@ -64,6 +64,7 @@ Task<void> RunStatus::refresh_lag(std::int64_t max_age_us) {
   const std::optional<QuietTime> shared = context_.sink.quiet;
   if (shared && context_.now_us() - shared->seen_us < max_age_us && !context_.absent) {
     update_safe_time(shared->safe_time);
+    safe_time_seen_us_ = shared->seen_us;
   } else {
     ChangedRequest one_row;
     one_row.limit = 1;

@@ -2,8 +2,7 @@
 // Other folders exist only while they hold an object, so no name outlives the data that it belongs to.
 //
 // A put has two barriers: its file and its new folders are durable before the rename, and the rename before
-// it returns. Small puts that wait together share both, and many of them sync the whole volume instead of
-// each file and folder.
+// it returns. Small puts that wait together share both.
 #include "s3/directory.h"
 
 #include <fmt/format.h>
@@ -19,6 +18,7 @@
 #include "disk/paths.h"
 #include "s3/detail/call_queue.h"
 #include "s3/detail/put_groups.h"
+#include "s3/detail/sync_barrier.h"
 
 namespace queen::s3 {
 namespace {
@@ -55,41 +55,22 @@ Result<PathDetails> inspect_path(const std::string& path) {
   return PathDetails{S_ISDIR(info.st_mode), info.st_mtim.tv_sec * kSecondUs + info.st_mtim.tv_nsec / 1000};
 }
 
-// The files and folders whose changes are not yet durable.
-struct Unsynced {
-  std::vector<std::unique_ptr<disk::File>> files;
-  std::set<std::string> folders;
-
-  // `volume` may be null, and was opened before the changes.
-  Status sync(disk::Disk& disk, disk::Volume* volume) const {
-    // A sync of the volume also waits for the writes of others, so it has to replace several.
-    constexpr std::size_t kSyncsForVolume = 16;
-    if (volume != nullptr && files.size() + folders.size() >= kSyncsForVolume) return volume->sync();
-
-    for (const auto& file : files)
-      if (Status done = file->sync(); !done) return done;
-    for (const std::string& folder : folders)
-      if (Status done = disk.sync_dir(folder); !done) return done;
-    return {};
-  }
-};
-
-Status make_folder(disk::Disk& disk, const std::string& folder, Unsynced& unsynced) {
+Status make_folder(disk::Disk& disk, const std::string& folder, SyncBarrier& barrier) {
   const auto exists = disk.exists(folder);
   if (!exists) return exists.error();
   if (*exists) return {};
 
   const std::string parent = disk::parent_directory(folder);
-  if (parent != "/")
-    if (Status done = make_folder(disk, parent, unsynced); !done) return done;
-  unsynced.folders.insert(parent);
-  return disk.make_dirs(folder);
+  Status done = parent == "/" ? Status() : make_folder(disk, parent, barrier);
+  if (done) done = disk.make_dirs(folder);
+  if (done) barrier.add_folder(parent);
+  return done;
 }
 
 Status make_durable_folder(disk::Disk& disk, const std::string& folder) {
-  Unsynced unsynced;
-  const Status done = make_folder(disk, folder, unsynced);
-  return done ? unsynced.sync(disk, nullptr) : done;
+  SyncBarrier barrier(disk, nullptr);
+  const Status done = make_folder(disk, folder, barrier);
+  return done ? barrier.sync_path(folder) : done;
 }
 
 // Removes the empty folders under `root`/`folder` and syncs the others, because the sink takes what it finds
@@ -144,11 +125,11 @@ class ObjectFiles {
   // Syncs the file before it takes a lock, since that may take long.
   Result<PutDone> put(const std::string& key, BytesView body, const PutOptions& options) {
     RealFolders real;
-    Unsynced unsynced;
-    Staged staged = stage(key, body, options, real, unsynced);
-    if (staged.status) staged.status = unsynced.sync(disk_, nullptr);
+    SyncBarrier written(disk_, nullptr), folders(disk_, nullptr);
+    Staged staged = stage(key, body, options, real, written);
+    if (staged.status) staged.status = written.sync_path(staged.temporary);
 
-    publish({&staged, 1}, Unsynced(), nullptr);
+    publish({&staged, 1}, folders);
     if (!staged.status) return staged.status.error();
     return PutDone();
   }
@@ -156,12 +137,12 @@ class ObjectFiles {
   std::vector<Status> put_together(std::span<const GroupedPut> puts) {
     const auto volume = disk_.open_volume(root_);
     RealFolders real;
-    Unsynced unsynced;
+    SyncBarrier barrier(disk_, volume.get());
     std::vector<Staged> group;
     group.reserve(puts.size());
-    for (const GroupedPut& one : puts) group.push_back(stage(one.key, *one.body, {}, real, unsynced));
+    for (const GroupedPut& one : puts) group.push_back(stage(one.key, *one.body, {}, real, barrier));
 
-    publish(group, std::move(unsynced), volume.get());
+    publish(group, barrier);
     return group | std::views::transform(&Staged::status) | std::ranges::to<std::vector>();
   }
 
@@ -290,7 +271,7 @@ class ObjectFiles {
   }
 
   Staged stage(const std::string& key, BytesView body, const PutOptions& options, RealFolders& real,
-               Unsynced& unsynced) {
+               SyncBarrier& barrier) {
     if (const auto checked = check(key, real); !checked) return {.key = key, .status = checked.error()};
     if (!real.contains(kStagingFolder))
       if (const auto checked = inspect_path(staging_); !checked)
@@ -298,32 +279,31 @@ class ObjectFiles {
     real.insert(kStagingFolder);
 
     Staged staged{.key = key, .temporary = fmt::format("{}/{}.tmp", staging_, ++temporary_files_)};
-    staged.status = write(staged.temporary, body, options, unsynced);
+    staged.status = write(staged.temporary, body, options, barrier);
     return staged;
   }
 
-  Status write(const std::string& path, BytesView body, const PutOptions& options, Unsynced& unsynced) {
+  Status write(const std::string& path, BytesView body, const PutOptions& options, SyncBarrier& barrier) {
     auto file = disk_.open(path, disk::Open::create_new);
     if (!file) return file.error();
     for (std::size_t at = 0; at < body.size(); at += kWriteBytes) {
       if (at > 0 && options.between_parts) options.between_parts();
       if (Status done = (*file)->pwrite(at, body.substr(at, kWriteBytes)); !done) return done;
     }
-    unsynced.files.push_back(*std::move(file));
+    barrier.add_file(path, *std::move(file));
     return {};
   }
 
   // Takes each put to its end, and leaves its result in `status`.
-  void publish(std::span<Staged> group, Unsynced unsynced, disk::Volume* volume) {
-    if (!move_into_place(group, std::move(unsynced), volume)) volume = nullptr;
+  void publish(std::span<Staged> group, SyncBarrier& before_renames) {
+    move_into_place(group, before_renames);
 
-    Unsynced renames;
+    SyncBarrier after_renames = before_renames.next();
     for (const Staged& one : group) {
       if (one.temporary.empty()) continue;
-      // Otherwise a power loss could bring the temporary file back after its records have been erased.
-      renames.folders.insert(staging_);
+      after_renames.add_folder(staging_);
       if (one.status)
-        renames.folders.insert(folder_of(one.key));
+        after_renames.add_folder(folder_of(one.key));
       else
         ignore(disk_.remove_file(one.temporary), "the next claim removes it");
     }
@@ -333,29 +313,33 @@ class ObjectFiles {
       walks_.remove_if([&](const Walk& walk) { return one.key.starts_with(walk.prefix); });
     walks.unlock();
 
-    const Status synced = renames.sync(disk_, volume);
-    for (Staged& one : group)
-      if (one.status) one.status = synced;
+    for (Staged& one : group) {
+      if (one.temporary.empty()) continue;
+      if (one.status) one.status = after_renames.sync_path(path_of(one.key));
+      // Otherwise a power loss could bring the temporary file back after its records have been erased.
+      const Status forgotten = after_renames.sync_path(one.temporary);
+      if (one.status) one.status = forgotten;
+    }
   }
 
-  // Returns the result of the sync before the renames.
-  Status move_into_place(std::span<Staged> group, Unsynced unsynced, disk::Volume* volume) {
+  void move_into_place(std::span<Staged> group, SyncBarrier& barrier) {
     const MutexLock lock(folders_mutex_);
     std::vector<Staged*> written;
     for (Staged& one : group) {
       if (!one.status) continue;
       written.push_back(&one);
-      one.status = make_folder(disk_, folder_of(one.key), unsynced);
+      one.status = make_folder(disk_, folder_of(one.key), barrier);
     }
 
-    const Status synced = unsynced.sync(disk_, volume);
-    for (Staged* one : written)
-      if (one->status) one->status = synced ? disk_.rename(one->temporary, path_of(one->key)) : synced;
+    for (Staged* one : written) {
+      if (one->status) one->status = barrier.sync_path(one->temporary);
+      if (one->status) one->status = barrier.sync_path(path_of(one->key));
+      if (one->status) one->status = disk_.rename(one->temporary, path_of(one->key));
+    }
 
     // The next put would take a new folder for durable. This comes last, as the puts may share folders.
     for (const Staged* one : written)
       if (!one->status) ignore(prune(one->key), "the failure above is the one to report");
-    return synced;
   }
 
   // Removes the empty folders above the key, and syncs the first one that stays.

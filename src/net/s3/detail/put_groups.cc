@@ -7,7 +7,7 @@
 namespace queen::s3 {
 namespace {
 
-// Each put of a group has an open file.
+// Bounds the time for which a group holds up the removal of objects.
 constexpr std::size_t kGroupPutsMax = 128;
 // No key starts with a dot, so only the cancellation of the whole store matches this.
 constexpr const char* kSubject = ".";

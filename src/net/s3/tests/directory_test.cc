@@ -171,7 +171,7 @@ class GroupOfPuts {
   static constexpr int kPuts = 20;
   static std::string key(int number) { return fmt::format("p/{}/day/{}", number / 2, number); }
 
-  GroupOfPuts() {
+  explicit GroupOfPuts(int puts = kPuts) {
     disk.before_change([this] {
       if (!holds_.exchange(false)) return;
       held_.count_down();
@@ -183,7 +183,7 @@ class GroupOfPuts {
     holds_ = true;
     add("first");
     held_.wait();
-    for (int number = 0; number < kPuts; ++number) add(key(number));
+    for (int number = 0; number < puts; ++number) add(key(number));
   }
 
   void add(const std::string& key) {
@@ -252,6 +252,17 @@ TEST(Directory, ABadOrCancelledPutOfAGroupFailsAlone) {
               ElementsAre("../outside", "first/below-a-file", GroupOfPuts::key(0), GroupOfPuts::key(7)));
   group.disk.crash();
   EXPECT_EQ(group.disk.files().size(), 1 + GroupOfPuts::kPuts - 2 + 1);  // with `first` and the lock
+}
+
+TEST(Directory, InASmallGroupAFailedSyncFailsOnlyThePutsThatNeedIt) {
+  GroupOfPuts group(3);
+  group.add("first/below/a-file");
+  group.disk.fail(disk::RamOp::sync, 3, Errc::unavailable, EIO);
+
+  EXPECT_THAT(group.run(), ElementsAre("first/below/a-file", GroupOfPuts::key(1)));
+  EXPECT_EQ(group.volume_syncs, 0);
+  group.disk.crash();
+  EXPECT_EQ(group.disk.files().size(), 4U);  // with `first` and the lock
 }
 
 TEST(Directory, AFailedSyncOfTheVolumeFailsItsWholeGroupAndLeavesNothing) {
