@@ -20,7 +20,7 @@ void YieldingLane::post_at(std::int64_t mono_us, Work work) {
 }
 
 void YieldingLane::take_turn() {
-  constexpr int kStepsPerTurn = 64;
+  constexpr int kStepsPerTurn = 16;
   constexpr std::int64_t kTurnUs = 1000;  // a step for a table with a thousand columns takes much longer
   const std::int64_t ends_us = clock().mono_us() + kTurnUs;
   const WakeBatch wakes;  // the broker gets the calls of many queues together
