@@ -169,7 +169,7 @@ TEST(Directory, APowerLossAtAnyStepKeepsWhatSucceededAndLeavesNothingElse) {
 class GroupOfPuts {
  public:
   static constexpr int kPuts = 20;
-  static std::string key(int number) { return fmt::format("p/{}/day/{}", number / 2, number); }
+  static std::string key(int number) { return fmt::format("p/{}/day/{}", number * 4 / 5, number); }
 
   explicit GroupOfPuts(int puts = kPuts) {
     disk.before_change([this] {
