@@ -13,7 +13,7 @@ if(QUEEN_COVERAGE)
 endif()
 
 # The code that runs for every message is many small functions, which GCC inlines only at -O3.
-foreach(module base json http qlog store machine broker api schema lake latest_format)
+foreach(module base json store machine schema lake latest_format)
   target_compile_options(queen_${module} PRIVATE ${QUEEN_HOT_PATH_OPTIONS})
 endforeach()
 
