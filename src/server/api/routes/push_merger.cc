@@ -10,14 +10,22 @@
 //   then stored alone, so only that one fails.
 // - All that a command takes from its sender is the same for the pushes of a group; see PushGroup::takes().
 // - The command is submitted when the thread's WakeBatch ends. The planner would not have been woken earlier.
+//
+// A single node syncs one small entry at a time. If the pushes that arrive during a sync were planned as soon
+// as it ends, clients would settle into two halves with a sync each. So such pushes stay with the command in
+// flight until its responses have been sent, and leave with whatever the worker has read by then. They wait
+// only for an earlier command of their own tenant, and no longer than its deadline.
 #include <algorithm>
+#include <boost/scope/scope_exit.hpp>
 #include <memory>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "api/routes/push.h"
 #include "base/async/wake_batch.h"
 #include "base/invariant.h"
+#include "base/mutex.h"
 #include "base/table_hash.h"
 #include "machine/model/numbered_topic.h"
 
@@ -56,7 +64,7 @@ struct PushGroup {
   std::vector<broker::PushItem> items;
 
   PushGroup() {
-    constexpr std::size_t kUsualPushes = 6;  // and few enough for the allocator's thread cache
+    constexpr std::size_t kUsualPushes = 6;  // few enough for the allocator's thread cache
     pushes.reserve(kUsualPushes);
     items.reserve(kUsualPushes);
   }
@@ -73,6 +81,56 @@ struct PushGroup {
   }
 };
 
+// A merged command that has been submitted, and the group that waits behind it. Thread-safe.
+class Flight {
+ public:
+  explicit Flight(const Request& first) : context_(first.context.get()), tenant_(first.tenant) {}
+
+  // Takes the group, unless it should not wait.
+  bool hold(PushGroup& group) {
+    const Request& first = group.first();
+    const MutexLock lock(mutex_);
+    if (has_ended_ || first.context.get() != context_ || first.tenant != tenant_) return false;
+    INVARIANT(!held_, "a second group would overtake the first");
+    held_ = std::move(group);
+    return true;
+  }
+
+  void end() {
+    const MutexLock lock(mutex_);
+    has_ended_ = true;
+  }
+
+  std::optional<PushGroup> take_held() {
+    const MutexLock lock(mutex_);
+    return std::exchange(held_, std::nullopt);
+  }
+
+ private:
+  const Context* const context_;  // only compared
+  const std::string tenant_;
+  Mutex mutex_;
+  bool has_ended_ GUARDED_BY(mutex_) = false;
+  std::optional<PushGroup> held_ GUARDED_BY(mutex_);
+};
+
+// What one thread has not submitted yet.
+struct Unsubmitted {
+  std::vector<PushGroup> groups;   // that wait for the end of its WakeBatch, oldest first
+  std::shared_ptr<Flight> flight;  // of its newest merged command; may be null
+};
+
+Unsubmitted& of_this_thread() {
+  thread_local Unsubmitted unsubmitted;
+  return unsubmitted;
+}
+
+void submit(PushGroup group);
+
+void submit_held(Flight& flight) {
+  if (auto held = flight.take_held()) submit(*std::move(held));
+}
+
 void store_each_alone(PushGroup& group) {
   for (MergedPush& push : group.pushes) {
     if (push.request->responder.sent()) continue;  // its deadline has passed
@@ -83,7 +141,7 @@ void store_each_alone(PushGroup& group) {
   }
 }
 
-Task<void> store_together(std::shared_ptr<PushGroup> group) {
+Task<void> store_together(std::shared_ptr<PushGroup> group, std::shared_ptr<Flight> flight) {
   Request& first = group->first();
   const broker::PayloadEncryptor encryptor = first.context->encryptor_for(first.tenant);
   auto encoded =
@@ -91,10 +149,12 @@ Task<void> store_together(std::shared_ptr<PushGroup> group) {
   INVARIANT(encoded.command.batches.size() == group->pushes.size(), "{} batches for {} pushes",
             encoded.command.batches.size(), group->pushes.size());
 
-  auto deadline = first.context->deadlines.add(first.timeout_at_us(), [group] {
+  auto deadline = first.context->deadlines.add(first.timeout_at_us(), [group, flight] {
     for (const MergedPush& push : group->pushes)
       push.request->responder.send(
           push.request->route.render_error({ErrorCode::timeout, std::string(kWriteTimeout)}));
+    flight->end();
+    submit_held(*flight);
   });
   const auto merged = co_await first.broker().writes().push_merged(first.command(std::move(encoded.command)));
   co_await resume_on(first.responder);
@@ -114,19 +174,37 @@ Task<void> store_together(std::shared_ptr<PushGroup> group) {
   }
 }
 
-// The groups of this thread that wait for the end of its WakeBatch, oldest first.
-std::vector<PushGroup>& open_groups() {
-  thread_local std::vector<PushGroup> groups;
-  return groups;
+Task<void> store_and_release(std::shared_ptr<PushGroup> group, std::shared_ptr<Flight> flight) {
+  // If this chain is destroyed, as at a shutdown, the held pushes are dropped like its own.
+  const boost::scope::scope_exit drop_held([&flight] {
+    flight->end();
+    flight->take_held();
+  });
+  co_await store_together(group, flight);
+  flight->end();
+
+  // A worker empties its mailbox twice in a turn, so the second hop ends after its next sends and reads.
+  co_await resume_on(group->first().responder);
+  co_await resume_on(group->first().responder);
+  submit_held(*flight);
+}
+
+void submit(PushGroup group) {
+  if (group.pushes.size() == 1) return store_each_alone(group);
+
+  auto flight = std::make_shared<Flight>(group.first());
+  // In a cluster several entries are in flight, and the wait would last a round trip.
+  of_this_thread().flight = group.first().broker().cluster() == nullptr ? flight : nullptr;
+  start(store_and_release(std::make_shared<PushGroup>(std::move(group)), std::move(flight)));
 }
 
 void store_open_groups() {
-  for (PushGroup& group : std::exchange(open_groups(), {})) {
-    if (group.pushes.size() == 1)
-      store_each_alone(group);
-    else
-      start(store_together(std::make_shared<PushGroup>(std::move(group))));
-  }
+  Unsubmitted& own = of_this_thread();
+  std::vector<PushGroup> groups = std::exchange(own.groups, {});
+  const bool has_room = groups.size() == 1 && groups.front().pushes.size() < kMergedPushesMax;
+  if (has_room && own.flight && own.flight->hold(groups.front())) return;
+
+  for (PushGroup& group : groups) submit(std::move(group));
 }
 
 }  // namespace
@@ -140,10 +218,12 @@ bool is_mergeable(const Request& request, const PushBody& body) {
 
 // Only the newest group is tried, so the commands keep the order in which the pushes arrived.
 void store_merged(std::shared_ptr<Request> request, PushBody&& body) {
-  std::vector<PushGroup>& groups = open_groups();
+  auto& [groups, flight] = of_this_thread();
   const bool is_first = groups.empty();
+  if (auto held = is_first && flight ? flight->take_held() : std::nullopt) groups.push_back(*std::move(held));
+
   const std::uint64_t destination = destination_of(body.items[0]);
-  if (is_first || !groups.back().takes(*request, destination)) groups.emplace_back();
+  if (groups.empty() || !groups.back().takes(*request, destination)) groups.emplace_back();
 
   request->deadline_us();  // starts it, in case the push is later stored alone
   PushGroup& group = groups.back();

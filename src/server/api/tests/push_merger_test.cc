@@ -90,6 +90,49 @@ TEST_F(PushMerger, AllTimeOutAndAreThenNotStoredAlone) {
   EXPECT_TRUE(take_commands().empty());
 }
 
+TEST_F(PushMerger, PushesThatArriveDuringACommandFollowItTogether) {
+  push_in_one_turn({"a", "b"});
+  push_in_one_turn({"c"});
+  push_in_one_turn({"d", "e"});
+  EXPECT_THAT(take_commands(), ElementsAre(Partitions{"a", "b"}));
+
+  broker.merged_pushes.at(0)(RequestError{ErrorCode::outcome_unknown, "unknown"});
+  EXPECT_THAT(take_commands(), ElementsAre(Partitions{"c", "d", "e"}));
+  broker.merged_pushes.at(1)(broker::MergedResponse{.response = stored_at({1, 2, 3})});
+  EXPECT_THAT(body(4), HasSubstr(R"("offset":3})"));
+
+  push_in_one_turn({"f"});
+  EXPECT_THAT(take_commands(), ElementsAre(Partitions{"f"}));
+}
+
+TEST_F(PushMerger, APushWaitsNoLongerThanTheDeadlineOfTheCommandBeforeIt) {
+  push_in_one_turn({"a", "b"});
+  take_commands();
+  timers.run_for(20 * kSecondUs);
+  push_in_one_turn({"c"});
+
+  while (replies.at(0)->responses.empty()) timers.run_for(kSecondUs);
+  EXPECT_THAT(take_commands(), ElementsAre(Partitions{"c"}));
+  EXPECT_TRUE(replies.at(2)->responses.empty());
+}
+
+TEST_F(PushMerger, AFullGroupOrAnotherTenantDoesNotWait) {
+  push_in_one_turn({"a", "b"});
+  take_commands();
+
+  const auto stranger = std::make_shared<http::Principal>();
+  stranger->tenant = "01b7c0de-0001-7aaa-8bbb-00000000000a";
+  http::Request request;
+  request.principal = stranger;
+  push("c", std::move(request));
+  EXPECT_THAT(take_commands(), ElementsAre(Partitions{"c"}));
+
+  Partitions many(64);
+  std::ranges::generate(many, [number = 0] mutable { return "p" + std::to_string(number++); });
+  push_in_one_turn(many);
+  EXPECT_THAT(take_commands(), ElementsAre(many));
+}
+
 TEST_F(PushMerger, APartitionOccursOnceInACommandUnderEitherOfItsNames) {
   push_in_one_turn({"1", "0", "1", "0", "Default"});
   EXPECT_THAT(take_commands(),
