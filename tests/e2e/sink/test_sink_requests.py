@@ -94,7 +94,7 @@ def test_throttling_is_reported_and_is_not_fatal(make_broker, bucket, proxy):
     broker.wait_sink("slow", lambda row: row["state"] == "upload")
     broker.wait_sink("slow", lambda row: row["k"] == 2)
     assert throttled.left == 0
-    assert broker.log().count("queue_restored") == 1
+    assert broker.log().count("queue_restored") == 1, broker.log()
     assert_lake_valid(bucket.objects(), LakeLocation("slow", align="none"), pushed.records)
 
 
