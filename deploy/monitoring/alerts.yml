@@ -319,7 +319,9 @@ groups:
 
       # A new leader shows no error until its first attempt has failed, so this looks back over a minute.
       - alert: QueenConnectorFailing
-        expr: max by (cluster, tenant, connector) (max_over_time(queen_pg_connector_failing[1m])) > 0
+        expr: >-
+          max by (cluster, tenant, connector)
+          (max_over_time(queen_pg_connector_failing[1m]) or max_over_time(queen_webhook_failing[1m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -517,6 +517,7 @@ tests:
       - {series: 'queen_pg_connector_failing{cluster="a", instance="n1", connector="shop"}', values: 0x4 1x4 stale}
       - {series: 'queen_pg_connector_failing{cluster="a", instance="n2", connector="shop"}', values: _x10 1x10}
       - {series: 'queen_pg_connector_failing{cluster="a", instance="n2", connector="repaired"}', values: 1x7 0x12}
+      - {series: 'queen_webhook_failing{cluster="a", instance="n2", connector="hook"}', values: 0x4 1x16}
     alert_rule_test:
       - {alertname: QueenConnectorFailing, eval_time: 14m, exp_alerts: []}
     promql_expr_test:
@@ -524,6 +525,7 @@ tests:
         eval_time: 16m
         exp_samples:
           - {labels: '{cluster="a", connector="shop"}', value: 1}
+          - {labels: '{cluster="a", connector="hook"}', value: 1}
 
   - name: QueenConnectorAlarm
     interval: 1m

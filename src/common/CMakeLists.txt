@@ -1,6 +1,7 @@
 add_subdirectory(base)
 add_subdirectory(compression)
 add_subdirectory(config)
+add_subdirectory(cron)
 add_subdirectory(disk)
 add_subdirectory(json)
 add_subdirectory(record_batch)

@@ -1,4 +1,5 @@
 import collections
+import contextlib
 import gc
 import os
 import pathlib
@@ -12,6 +13,7 @@ from follower import new_broker
 from harness import Broker, Bucket
 from lake_directory import LakeDirectory
 from ports import free_port
+from receiver import Receiver
 from requirements import SKIP_PREFIX
 from s3_servers import UNCONDITIONAL_KINDS, without_conditional_writes
 from schema_registry import SchemaRegistry
@@ -146,6 +148,13 @@ def broker(make_broker, shared_brokers, request):
 @pytest.fixture
 def registry():
     with SchemaRegistry(free_port()) as made:
+        yield made
+
+
+@pytest.fixture
+def receiver():
+    """A running endpoint for HTTP delivery."""
+    with contextlib.closing(Receiver().start()) as made:
         yield made
 
 

@@ -37,11 +37,13 @@ target_link_libraries(sim_lifecycle PRIVATE crash_support sim_checkers sim_sched
 add_library(sim_mixed OBJECT
   mixed/access.cc
   mixed/actors/consumers.cc
+  mixed/actors/filters.cc
   mixed/actors/kafka_clients.cc
   mixed/actors/operators.cc
   mixed/actors/options.cc
   mixed/actors/outages.cc
   mixed/actors/producers.cc
+  mixed/actors/schedules.cc
   mixed/actors/services.cc
   mixed/actors/steps.cc
   mixed/auditor.cc

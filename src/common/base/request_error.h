@@ -16,6 +16,10 @@ namespace queen {
   /* The request is at fault. */                                                     \
   ROW(bad_body, 400, 0)                                                              \
   ROW(bad_request, 400, 0)                                                           \
+  ROW(bad_where, 400, 0)                                                             \
+  ROW(where_mismatch, 400, 0)                                                        \
+  ROW(queue_not_found, 400, 0)                                                       \
+  ROW(too_many_readers, 400, 0)                                                      \
   ROW(encryption_required, 400, 0)                                                   \
   ROW(too_large, 400, 0)                                                             \
   ROW(auth_required, 401, 0)                                                         \
@@ -92,7 +96,7 @@ namespace queen {
   ROW(not_mirrored_yet, 409, 0)                                                      \
   ROW(lake_range_lost, 410, 0)                                                       \
   ROW(lake_unavailable, 503, 1)                                                      \
-  /* PostgreSQL connectors. */                                                       \
+  /* Connectors. */                                                                  \
   ROW(bad_connector_name, 400, 0)                                                    \
   ROW(egress_refused, 400, 0)                                                        \
   ROW(invalid_connector, 400, 0)                                                     \

@@ -251,6 +251,13 @@ ContentFields ContentFields::of(const MessageContent& content) {
   return out;
 }
 
+std::optional<std::string_view> shown_header(const MessageHeaders& headers, std::string_view name) {
+  std::optional<std::string_view> shown;
+  for (const MessageHeader header : headers)
+    if (header.name == name && header.value && is_plain_text(*header.value)) shown = header.value;
+  return shown;
+}
+
 void append_response_fields(std::string& out, const MessageContent& content) {
   if (content.is_extended()) append_fields(out, ContentFields::of(content));
 }

@@ -110,4 +110,7 @@ void append_response_fields(std::string& out, const MessageContent& content);
 // in a request. JSONL objects in the lake contain these bytes, so a change needs a new writer generation.
 void append_content_fields(std::string& out, const MessageContent& content);
 
+// Returns the value that the field `headers` of a response has for `name`: the last that is text.
+std::optional<std::string_view> shown_header(const MessageHeaders& headers, std::string_view name);
+
 }  // namespace queen::wire

@@ -22,6 +22,7 @@ queen_add_module(broker
   cold/cold_lake.cc
   consume/ack_flow.cc
   consume/consumers.cc
+  consume/filter_scans.cc
   consume/pop_flow.cc
   consume/pop_waiters.cc
   consume/recent_messages.cc
@@ -33,7 +34,9 @@ queen_add_module(broker
   ephemeral/ephemeral_queues.cc
   jobs/cleaning_pass.cc
   jobs/eraser.cc
+  jobs/filter_skipper.cc
   jobs/jobs.cc
+  jobs/occurrences.cc
   jobs/log_cleaner.cc
   jobs/log_scrub.cc
   jobs/reclaimer.cc

@@ -28,7 +28,7 @@ struct PopResponse {
   std::vector<PopPart> parts;
   // Owns the messages of all `parts`. It is shared, so that a copy of the response stays valid.
   std::shared_ptr<const query::Messages> read;
-  bool conflation = false, conflation_conflict = false;
+  bool conflation = false, conflation_conflict = false, filtered = false;
   std::uint32_t batch = 0, partitions_max = 0;
   // Counts the response against the memory budget. Keep it until the client has received the messages.
   ResponseBudget::Charge charge;

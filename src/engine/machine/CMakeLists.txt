@@ -16,6 +16,7 @@ queen_add_module(machine
   plan/commands/dead_letters.cc
   plan/commands/deletion.cc
   plan/commands/erasure.cc
+  plan/commands/filters.cc
   plan/commands/kv.cc
   plan/commands/leases.cc
   plan/commands/pop.cc
@@ -46,6 +47,7 @@ queen_add_module(machine
   model/retention_policy.cc
   model/retry_policy.cc
   model/row_lookup.cc
+  model/schedule.cc
   model/topic.cc
   model/erasure_waits.cc
   model/upgrade.cc
@@ -70,7 +72,7 @@ queen_add_module(machine
   verify/check_state.cc)
 target_link_libraries(queen_machine
   PUBLIC queen_store queen_wire
-  PRIVATE queen_json PkgConfig::mpdecimal)
+  PRIVATE queen_cron queen_json PkgConfig::mpdecimal)
 # Their templates are slow to compile, and should not be compiled again when a neighbour changes.
 # GCC 14 wrongly reports that emplace() on an empty std::optional reads its content.
 set_source_files_properties(commands/command_codec.cc commands/out_of_line.cc PROPERTIES
@@ -101,6 +103,7 @@ if(BUILD_TESTING)
     tests/dlq_test.cc
     tests/effects_test.cc
     tests/erasure_test.cc
+    tests/filter_test.cc
     tests/everything_test.cc
     tests/eviction_test.cc
     tests/history_test.cc

@@ -8,6 +8,10 @@ queen_add_module(query
   browse/message_search.cc
   browse/redrive_selection.cc
   browse/traces.cc
+  filter/filter.cc
+  filter/literal.cc
+  filter/match_scan.cc
+  filter/spelling.cc
   history/history.cc
   history/replay_order.cc
   read/appends.cc
@@ -41,6 +45,7 @@ target_link_libraries(queen_query
 
 if(BUILD_TESTING)
   queen_add_unit_tests(query
+    tests/filter_test.cc
     tests/appends_test.cc
     tests/dead_letter_selection_test.cc
     tests/kv_reads_test.cc

@@ -41,11 +41,14 @@ struct Bounds {
   // remembers at most this many partitions that still have unread messages in the previous row groups. Any
   // others are read only when a pop asks for them.
   Bound<std::size_t> kept_runs{1'024, AtLeast{1}};
+  // One scan for the matches of a filtered group ends after about this many bytes of messages. Another
+  // follows.
+  Bound<std::uint64_t> filter_scan_bytes{4 << 20, AtLeast{1}};
 };
 BOOST_DESCRIBE_STRUCT(Bounds, (),
                       (read_messages, located_appends, read_appends, find_append_rows, look_back_messages,
                        search_read_bytes, file_order_bytes, file_order_steps, skipped_bytes,
-                       unordered_partitions, kept_runs))
+                       unordered_partitions, kept_runs, filter_scan_bytes))
 
 inline constexpr Bounds kDefaultBounds;
 

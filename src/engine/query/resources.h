@@ -177,6 +177,7 @@ struct DepthView {
   std::vector<Partition> partitions;  // in creation order
   // The group gets only the newest message of each partition. False if no group was specified.
   bool conflation = false;
+  std::string filter = {};  // GroupRow::filter
   // How many of the group's unleased messages wait for a Limit, such as a rate limit.
   std::int64_t limited = 0;
 };

@@ -1,11 +1,13 @@
 queen_add_module(http_client
+  async_client.cc
   client.cc
+  detail/transfer.cc
   link_local.cc
   supervisor.cc
   system_bundle.cc)
 target_link_libraries(queen_http_client
   PUBLIC queen_base
-  PRIVATE CURL::libcurl)
+  PRIVATE Boost::headers CURL::libcurl)
 
 if(BUILD_TESTING)
   queen_add_unit_tests(http_client

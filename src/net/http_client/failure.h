@@ -28,6 +28,7 @@ struct Failure {
   std::string detail = {};         // for the administrator; it may name hosts and files, and quote the server
   bool request_sent = false;       // at least in part, so the server may have acted on it
   std::int64_t retry_after_s = 0;  // as in Response, if the headers arrived before the failure
+  int status = 0;                  // likewise
 };
 
 }  // namespace queen::http_client

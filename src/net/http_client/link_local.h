@@ -15,4 +15,10 @@ bool is_link_local_or_metadata(const sockaddr& address);
 // for a name, which it does not resolve.
 bool is_link_local_or_metadata(const std::string& host);
 
+// Returns false for those, and for all other addresses that IANA lists as not globally reachable: loopback,
+// private and shared ones, multicast and reserved ones. It looks into the same IPv6 addresses.
+bool is_public(const sockaddr& address);
+// Returns true for a name, which it does not resolve.
+bool may_be_public(const std::string& host);
+
 }  // namespace queen::http_client

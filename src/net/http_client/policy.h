@@ -24,7 +24,8 @@
 //     connection would be checked like the first.
 //
 // Loopback and private addresses are allowed, because a tenant's store may be on the node's network. See
-// docs/reference/sink.md#what-a-tenants-endpoint-cannot-do.
+// docs/reference/sink.md#what-a-tenants-endpoint-cannot-do. A caller that sends a tenant's own bytes to any
+// path states Networks::public_only.
 #pragma once
 
 #include <cstdint>
@@ -37,6 +38,9 @@ enum class Chooser : std::uint8_t {
   tenant,         // the proxy variables are ignored, and the addresses of link_local.h are refused
   administrator,  // any address is allowed, and the proxy variables apply
 };
+
+// Which addresses a URL of Chooser::tenant may have, besides never those of link_local.h.
+enum class Networks : std::uint8_t { any, public_only };
 
 enum class Redirects : std::uint8_t {
   never,
@@ -59,6 +63,7 @@ struct Policy {
   Verification verification = Verification::bundle;
   std::string ca_file = {};  // the path of a PEM file
   std::string ca_pem = {};   // PEM text
+  Networks networks = Networks::any;
 };
 
 }  // namespace queen::http_client

@@ -60,7 +60,10 @@ void set_certificate_rules(Options& options, const Policy& policy) {
 struct Supervisor::Callbacks {
   static curl_socket_t open_socket(void* context, curlsocktype /*purpose*/, curl_sockaddr* address) {
     Supervisor& self = *static_cast<Supervisor*>(context);
-    if (self.policy_.chosen_by == Chooser::tenant && is_link_local_or_metadata(address->addr)) {
+    const bool is_refused = self.policy_.networks == Networks::public_only
+                                ? !is_public(address->addr)
+                                : is_link_local_or_metadata(address->addr);
+    if (self.policy_.chosen_by == Chooser::tenant && is_refused) {
       self.refused_address_ = true;
       return CURL_SOCKET_BAD;
     }

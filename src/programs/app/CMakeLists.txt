@@ -11,7 +11,7 @@ queen_add_module(app
   security.cc
   settings.cc
   start_log.cc)
-target_link_libraries(queen_app PUBLIC queen_advice queen_api queen_catalog queen_crypto queen_config queen_connector queen_dashboard queen_kafka queen_ops queen_peer queen_postgres queen_proxy queen_sink)
+target_link_libraries(queen_app PUBLIC queen_advice queen_api queen_catalog queen_crypto queen_config queen_connector queen_dashboard queen_kafka queen_ops queen_peer queen_postgres queen_proxy queen_sink queen_webhook)
 target_link_libraries(queen_app PRIVATE beast)  # for the connectors' event loop
 target_compile_definitions(queen_app PUBLIC QUEEN_VERSION="${PROJECT_VERSION}")
 

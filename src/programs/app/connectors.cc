@@ -2,6 +2,7 @@
 
 #include "connector/service/event_loop.h"
 #include "postgres/service/engine.h"
+#include "webhook/engine.h"
 
 namespace queen::app {
 
@@ -11,9 +12,10 @@ Connectors::Connectors(const NodeSettings& settings, Clock& clock, Random& rando
       network(settings.databases, *loop),
       databases(postgres::make_databases(network)),
       postgres_engine(postgres::make_engine(databases.get(), settings.databases)),
+      http_engine(webhook::make_engine(*loop, random, settings.endpoints)),
       service({.executor = *loop,
                .random = random,
-               .engines = connector::Engines({postgres_engine.get()}),
+               .engines = connector::Engines({postgres_engine.get(), http_engine.get()}),
                .cipher = settings.cipher.get(),
                .plans = plans,
                .log = Logger(log, "postgres"),

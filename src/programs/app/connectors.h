@@ -22,6 +22,7 @@ struct Connectors {
   postgres::Network network;
   const std::unique_ptr<postgres::Databases> databases;
   const std::unique_ptr<connector::Engine> postgres_engine;
+  const std::unique_ptr<connector::Engine> http_engine;
 
   connector::Service service;
   const connector::Hooks hooks{service};

@@ -382,9 +382,10 @@ Result<NodeSettings> read_settings(Reader& in, const Host& host) {
   read_encryption_keys(in, out);
   read_access(in, out);
   const bool sink_is_invalid = read_sink(in, host.cores, out);
-  in.section("PostgreSQL connectors");
+  in.section("Connectors");
   out.connectors = connector::read_settings(in);
   out.databases = postgres::read_settings(in);
+  out.endpoints = webhook::read_settings(in);
   out.kafka = kafka::read_settings(in);
   if (out.kafka && out.api.node_id.value > kafka::kBrokerIdMax)
     in.reject(in["QUEEN_RAFT_NODE_ID"], "must be at most {} for Kafka clients", kafka::kBrokerIdMax);

@@ -22,6 +22,7 @@
 #include "postgres/service/settings.h"
 #include "proxy/settings.h"
 #include "sink_runtime/config/settings.h"
+#include "webhook/settings.h"
 
 namespace queen::app {
 
@@ -41,6 +42,7 @@ struct NodeSettings {
   broker::Settings broker;
   connector::Settings connectors;
   postgres::NetworkSettings databases;
+  webhook::Settings endpoints;
   GroupSettings groups;                           // each group adapts `broker`
   std::optional<placement::Settings> placement;   // set if QUEEN_RAFT_REPLICAS is
   std::optional<peer::TcpSettings> transport;     // set on a cluster node with a peer list

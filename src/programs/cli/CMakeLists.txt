@@ -59,10 +59,12 @@ queen_add_module(cli_commands
   commands/configure.cc
   commands/connector/connector.cc
   commands/connector/document.cc
+  commands/connector/http_document.cc
   commands/connector/report.cc
   commands/consume.cc
   commands/controls.cc
   commands/kv.cc
+  commands/timer.cc
   commands/login.cc
   commands/login_trust.cc
   commands/messages.cc

@@ -47,10 +47,32 @@ std::string_view remedy_for_connector_error(std::string_view code) {
   return "Correct what the error names. It retries by itself.";
 }
 
+std::string_view remedy_for_delivery_error(std::string_view code) {
+  if (code == "connection" || code == "endpoint")
+    return "Check that the endpoint runs, and its URL. Delivery goes on by itself, and makes no dead letters "
+           "meanwhile.";
+  if (code == "authentication") return "Give the connector the secret or header that the endpoint expects.";
+  if (code == "egress") return "Add the host to QUEEN_CONNECTORS_PRIVATE_ENDPOINTS, or use a public address.";
+  if (code == "throttled") return "If this lasts, lower sink.concurrency, or give the group a rate limit.";
+  if (code == "unseal")
+    return "Add the missing key to QUEEN_ENCRYPTION_OLD_KEYS on every node, or send the secrets again.";
+  if (code == "restored")
+    return "If this broker has replaced the original, enable it. If this is a rehearsal, leave it disabled.";
+  return remedy_for_connector_error(code);
+}
+
 void advise_on_connector_error(const ConnectorAdviser& advise) {
   const ConnectorFacts& connector = advise.connector;
   const std::optional<ConnectorErrorFacts>& error = connector.status.error;
   if (!error) return;
+
+  if (connector.engine == "http") {
+    advise.add(error->code == "restored" ? Rule::connector_restored : Rule::connector_error,
+               error->code == "throttled" ? Severity::warning : Severity::failure,
+               fmt::format("The HTTP delivery {} is paused with {}", connector.name, error->code),
+               std::string(remedy_for_delivery_error(error->code)), error->message);
+    return;
+  }
 
   // A sink reports a held partition as an error, but goes on with the others.
   if (connector.status.held > 0 && error->code == "statement") {

@@ -172,14 +172,14 @@ struct SourceFacts {
 };
 BOOST_DESCRIBE_STRUCT(SourceFacts, (), (tables))
 struct ConnectorFacts {
-  std::string name, kind;
+  std::string name, kind, engine;
   std::optional<SourceFacts> source;
   std::optional<ConnectorQueueFacts> sink;
   ConnectorStatusFacts status;
 
   bool uses(std::string_view queue) const;
 };
-BOOST_DESCRIBE_STRUCT(ConnectorFacts, (), (name, kind, source, sink, status))
+BOOST_DESCRIBE_STRUCT(ConnectorFacts, (), (name, kind, engine, source, sink, status))
 struct ConnectorListFacts {
   std::vector<ConnectorFacts> connectors;
 };

@@ -49,8 +49,6 @@ struct UnsupportedInput {
   std::string_view parent, name;  // `parent` is `query`, `body` or a path such as `body.options`
   std::string_view feature;       // completes "this broker does not support"; ends with the remedy
 };
-inline constexpr std::string_view kFilteredGroups =
-    "filtered consumer groups; filter in the consumer, or push to separate queues";
 
 // Up to 16 distinct names, such as `query.delay` or `body.items.priority`.
 class IgnoredInput {

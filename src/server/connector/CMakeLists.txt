@@ -2,6 +2,8 @@ queen_add_module(connector
   model/alarms.cc
   model/context.cc
   model/engine.cc
+  model/group_consumer.cc
+  model/host_patterns.cc
   model/keys.cc
   model/origin.cc
   model/status.cc

@@ -14,6 +14,7 @@ queen_add_module(store
   checkpoint/verify.cc
   schema/key_codec.cc
   schema/keys.cc
+  schema/matches.cc
   schema/rows.cc
   schema/table.cc
   schema/tables.cc

@@ -78,6 +78,11 @@ def test_a_page_with_a_bucket(reader, bucket, page):
     assert reader.follow(page) == WITH_BUCKET[page]
 
 
+def test_delivery(reader):
+    reader.substitutions["8080"] = str(free_port())
+    assert reader.follow("guides/delivery.md") == 5
+
+
 def test_on_call(reader):
     reader.perform(steps("getting-started.md")[0])
     assert reader.follow("operations/on-call.md") == 6

@@ -92,6 +92,13 @@ def test_twenty_keys_stay_in_order_among_three_consumers_that_release_records(ka
     assert in_order == 20 if kafka.queen else in_order < 20
 
 
+def test_a_share_fetch_obeys_the_filter_of_its_group(queen_kafka):
+    topic = keyed_topic(queen_kafka, "a0 b0 a1 b1")
+    queen_kafka.queen.pop(topic, "none", consumerGroup=topic, subscriptionMode="all", where="partition = 'b'")
+    with worker(queen_kafka, topic) as consumer:
+        assert [settle(consumer) for _ in range(2)] == [{"b0": 1}, {"b1": 1}]
+
+
 def test_a_key_that_waits_for_its_retry_delays_no_other(queen_kafka):
     with worker(queen_kafka, keyed_topic(queen_kafka, "a0 a1 b0 b1 b2", retryDelay=3_600_000)) as consumer:
         assert [settle(consumer, a0=RELEASE) for _ in range(3)] == [{"a0": 1, "b0": 1}, {"b1": 1}, {"b2": 1}]

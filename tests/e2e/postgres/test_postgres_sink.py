@@ -786,3 +786,17 @@ def test_the_check_refuses_bad_statements_and_changes_nothing(broker, database):
     assert codes("SELECT 1", progressTable="foreign_progress") == ["progress_table"]
     assert codes("SELECT 1", createProgressTable=False) == ["progress_table"]
     assert database.sql("SELECT count(*), to_regnamespace('queen') FROM t") == [(0, None)]
+
+
+def test_a_filtered_sink_writes_each_match_once_and_misses_nothing(broker, database):
+    database.sql("CREATE TABLE t (id int)")
+    push(broker, "q", *({"id": number} for number in range(10)))
+    start_sink(broker, database, table="t", where="data.id in (2, 3, 8, 14)")
+    wait_drained(broker)
+    broker.kill9()
+
+    push(broker.start(), "q", *({"id": number} for number in range(10, 20)))
+
+    wait_rows(database, "SELECT id FROM t ORDER BY id", [(2,), (3,), (8,), (14,)])
+    wait_drained(broker)
+    assert get_connector(broker, "out")["status"]["missed"] == 0

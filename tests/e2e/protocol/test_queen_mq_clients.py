@@ -57,21 +57,8 @@ def assert_refused(response, feature: str) -> None:
     assert f"does not support {feature}" in response.json()["error"], response.text
 
 
-def test_a_filtered_group_is_refused_and_takes_nothing(broker):
-    assert broker.post("/api/v1/configure", {"queue": "q", "namespace": "n"}).ok
-    broker.push([{"queue": "q", "partition": "p", "payload": 1}])
-    group = {"consumerGroup": "g", "subscriptionMode": "all"}
-    for path, more in [
-        ("pop/queue/q", group),
-        ("pop/queue/q/partition/p", group),
-        ("pop", {**group, "namespace": "n"}),
-        ("ephemeral/pop", {"queue": "q"}),
-    ]:
-        assert_refused(broker.get(f"/api/v1/{path}", where=WHERE, **more), "filtered consumer groups")
-    change = {"subscriptionTimestamp": "2020-01-01T00:00:00Z", "where": WHERE}
-    assert_refused(broker.post("/api/v1/consumer-groups/g/subscription", change), "filtered consumer groups")
-    assert broker.get("/api/v1/consumer-groups").json() == []
-    assert broker.pop("q", where="", **group)["messages"][0]["deliveryAttempt"] == 1
+def test_a_filter_on_an_ephemeral_queue_is_refused(broker):
+    assert_refused(broker.get("/api/v1/ephemeral/pop", queue="q", where=WHERE), "filters on ephemeral queues")
 
 
 @pytest.mark.parametrize(

@@ -139,6 +139,10 @@ enum class MixedEvent : std::uint8_t {
   sink_commit_unanswered,
   sink_redriven,
   sink_rejected,
+  filter_drained,
+  filter_skipped,
+  occurrence,
+  occurrence_after_outage,
 };
 // In the order of MixedEvent.
 inline constexpr std::array kMixedEventNames = {
@@ -270,8 +274,13 @@ inline constexpr std::array kMixedEventNames = {
     "of them after a migration that changed rows",
     "commits of a PostgreSQL sink without a response",
     "redrives of its dead letters",
-    "transactions of it that the database rejected"};
-static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::sink_rejected) + 1);
+    "transactions of it that the database rejected",
+    "filtered groups drained",
+    "filtered groups that caught up without a consumer",
+    "occurrences of schedules on time",
+    "occurrences that counted missed ones",
+};
+static_assert(kMixedEventNames.size() == static_cast<std::size_t>(MixedEvent::occurrence_after_outage) + 1);
 
 struct MixedCounts {
   using Commands = decltype(machine::Command::body)::Variant;

@@ -176,7 +176,10 @@ bool LimitChecker::check_claim(const store::View& rows, const machine::CursorSet
   const bool is_empty =
       !row.on_redriven() && last == row.committed;  // a streams runner holds an idle partition
   const std::int64_t first = is_empty ? last + 1 : row.attempt_offset.value();
-  const std::int64_t messages = row.lease_conflated ? 1 : last - first + 1;
+  const bool is_filtered = row.matches && !row.on_redriven();
+  const std::int64_t leased =
+      is_filtered ? static_cast<std::int64_t>(row.matches->count(first, last)) : last - first + 1;
+  const std::int64_t messages = row.lease_conflated ? 1 : leased;
   const std::string what = fmt::format("{} claims {}/{} offsets {} to {} at {}", group, queue.name,
                                        rows.partition_name(set.pid), first, last, now_us_);
   Trace& trace = harness_.trace;
@@ -188,7 +191,8 @@ bool LimitChecker::check_claim(const store::View& rows, const machine::CursorSet
   if (!is_empty && !row.on_redriven() &&
       is_delayed({queue.name, std::string(rows.partition_name(set.pid))}, *queue.row, last))
     trace.violate("no message is delivered before its delay", "{}", what);
-  if (old && !row.on_redriven() && first > std::max(old->committed + 1, partition.log_start))
+  // The actor of a filtered group checks what that passes.
+  if (old && !row.on_redriven() && !is_filtered && first > std::max(old->committed + 1, partition.log_start))
     trace.violate("delivered in order", "{}, after offset {}", what, old->committed);
 
   const store::DeliveryLimits limits = limits_in_force(*queue.row, group);

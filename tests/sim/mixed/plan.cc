@@ -253,6 +253,12 @@ void add_returning_volume(Rng& rng, MixedPlan& plan) {
                    {.from = From::lost_volume, .accepts_loss = rng.chance(30)}};
 }
 
+// Both actors take several seconds, so each has a script to itself.
+void add_delivery(MixedPlan& plan) {
+  plan.themes.insert(Theme::delivery);
+  for (const char* actor : {"use-filter", "use-schedule"}) plan.scripts.push_back(script_of({actor}, plan));
+}
+
 // Each has random numbers of its own, so that a change to one leaves the others as they were.
 void add_themes(std::uint64_t seed, MixedPlan& plan) {
   if (Rng rng(seed, "mixed volumes"); rng.chance(4)) add_returning_volume(rng, plan);
@@ -260,6 +266,7 @@ void add_themes(std::uint64_t seed, MixedPlan& plan) {
   if (Rng rng(seed, "mixed services"); rng.chance(35)) add_services(rng, plan);
   if (Rng rng(seed, "mixed shortages"); rng.chance(15)) add_shortages(rng, plan);
   if (Rng rng(seed, "mixed names"); rng.chance(20)) add_name_changes(rng, plan);
+  if (Rng rng(seed, "mixed delivery"); rng.chance(25)) add_delivery(plan);
 }
 
 // Automatic columns are on from the start, or an operator turns them on for a table that has rows. The story

@@ -12,6 +12,7 @@ namespace queen::sim {
 enum class Theme : std::uint8_t {
   core,       // in every seed
   columns,    // payloads that change their shape, and tables with automatic columns
+  delivery,   // filtered groups and schedules
   latest,     // tables of latest rows
   limits,     // options that delay or refuse deliveries and pushes
   names,      // deleting partitions, groups and queues, and using their names again
@@ -73,6 +74,8 @@ struct MixedPlan {
   std::string shape;  // of the first JSON values (models/shapes.h); empty if they have no further fields
 
   bool has(Theme theme) const { return themes.contains(theme); }
+  // Whether an actor may create a queue beside `queues`. Nobody would continue its lake after a restore.
+  bool allows_own_queues() const { return !lake_option || restores.empty(); }
   // Removes the theme and the steps of its actors.
   void leave_out(Theme theme);
   // These number the steps of all scripts, and then those of the restores.

@@ -211,7 +211,10 @@ NodeState read_state(SimNode& node, const NodeState& earlier) {
   for (const auto& [name, queue] : earlier.queues)
     out.queues[name] = read_queue(rows, name, queue, node.cipher());
   out.upgraded = machine::upgrade_complete(rows);
-  out.has_timers = rows.rows(Keyspace::timers) > 0;
+  store::kTimers.each(rows, {}, [&out](const store::TimerKey& key) {
+    out.has_timers = !key.queue.starts_with(kScheduledPrefix);
+    return !out.has_timers;
+  });
   out.has_staged = rows.rows(Keyspace::staged) > 0;
   out.redriving = store::kRedrives.count(rows, store::kRedrives.prefix(store::RedriveState::running), 1) > 0;
   return out;

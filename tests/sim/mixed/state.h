@@ -119,6 +119,9 @@ inline constexpr std::array kPoppingGroups{"ship", "bill"};
 inline constexpr const char* kKafkaGroup = "report";
 inline constexpr std::array kGroups{kPoppingGroups[0], kPoppingGroups[1], kKafkaGroup};
 
+// The queues of schedules start with this. One in a backup stays set after the restore.
+inline constexpr const char* kScheduledPrefix = "scheduled-";
+
 // The name of the sink of every mixed history.
 inline constexpr const char* kMixedSink = "default";
 

@@ -1,4 +1,4 @@
-// The PostgreSQL sources and sinks of the tenant.
+// The PostgreSQL sources and sinks of the tenant, and its HTTP deliveries.
 import { ApiError, path, request } from './http';
 
 export interface SourceTable {
@@ -47,6 +47,9 @@ export interface ConnectorStatus {
   held?: number;
   missed?: number;
   swept?: number;
+  // Only an HTTP delivery has these.
+  requests?: number;
+  failedRequests?: number;
 }
 
 export interface Connector {
@@ -54,9 +57,18 @@ export interface Connector {
   kind: 'source' | 'sink';
   enabled: boolean;
   deleting?: boolean;
-  connection: { host: string; port: number; database: string; user: string; sslMode: string };
+  /** A connector has one of these two. */
+  connection?: { host: string; port: number; database: string; user: string; sslMode: string };
+  endpoint?: { url: string; secretsSet: number; headerNames: string[] };
   source?: { tables: SourceTable[]; slot: string; publication: string };
-  sink?: { queue: string; mode: string; consumerGroup: string; table?: string; statement?: string };
+  sink?: {
+    queue: string;
+    consumerGroup: string;
+    where?: { field: string; op: string; value?: unknown }[];
+    mode?: string;
+    table?: string;
+    statement?: string;
+  };
   status: ConnectorStatus;
   state?: { lease: { node: number } | null };
 }

@@ -70,9 +70,14 @@ PopResponse empty_response(const PopOutcome& outcome) {
   PopResponse response;
   response.conflation = outcome.conflation;
   response.conflation_conflict = outcome.conflation_conflict;
+  response.filtered = outcome.filtered;
   response.batch = outcome.batch;
   response.partitions_max = outcome.partitions_max;
   return response;
+}
+
+bool needs_scans(const RequestResult<machine::Outcome>& result) {
+  return result && result->ok() && !std::get<PopOutcome>(result->body).scans.empty();
 }
 
 // Moves the messages and buffers of `from` to the end of `to`. `from` keeps its capacity.
@@ -110,6 +115,13 @@ machine::ReleaseCommand trim_claims(const PopCommand& pop, const PopResponse& re
   return out;
 }
 
+// Returns the offset of the message that the claim delivers `count` after its first, or one near its end.
+std::uint64_t last_that_fits(const machine::PopClaim& claim, std::uint64_t count) {
+  if (!claim.matches) return claim.deliver_from + count;
+  return static_cast<std::uint64_t>(
+      claim.matches->last_of(claim.matches->first, claim.matches->last, count + 1));
+}
+
 // Reads the offset ranges that one pop has leased, one after the other, within the bytes that its response
 // may have.
 struct ClaimReader {
@@ -137,7 +149,7 @@ struct ClaimReader {
 
     const std::uint64_t left = claim.exhausted ? 1 : allowance - bytes;
     const std::uint64_t metadata = kMessageMetadataBytes + json_escaped_bytes(claim.partition) + group_bytes;
-    const std::uint64_t last = std::min(claim.last, claim.deliver_from + left / metadata);
+    const std::uint64_t last = std::min(claim.last, last_that_fits(claim, left / metadata));
 
     // Use the messages that were read from the lake, if any, and otherwise read from this node. The local
     // read is worth trying even if the lake has failed, because the node has copies of the dead letters that
@@ -149,6 +161,9 @@ struct ClaimReader {
       out = std::move(*lake_read->second);
     else
       read_locally(claim, last, left, out);
+    if (claim.matches)
+      std::erase_if(out.messages,
+                    [&claim](const query::Message& one) { return !claim.delivers(one.offset); });
 
     // The reads above took about `left` bytes of stored messages, which can be far larger as JSON. Drop the
     // messages beyond twice that size, a factor that leaves room for base64.
@@ -269,6 +284,7 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
   while (true) {
     const std::uint64_t wakes_before = wait ? waiters_.watch(pop) : 0;
     auto result = co_await submitter_.run(command, give_up);
+    if (needs_scans(result)) result = co_await scan_and_claim(pop, command, wait, *std::move(result));
     if (auto failure = failure_of(result)) {
       pass_wake_on(pop);
       co_return *std::move(failure);
@@ -278,7 +294,7 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
     auto& outcome = std::get<PopOutcome>(result->body);
     // The pop timed out or was cancelled while the planner still needed data from disk, so nothing was
     // leased. Respond with no messages, and let another waiting pop try.
-    if (!outcome.cold_reads.empty()) {
+    if (!outcome.cold_reads.empty() || !outcome.scans.empty()) {
       pass_wake_on(pop);
       co_return empty_response(outcome);
     }
@@ -304,6 +320,30 @@ Task<RequestResult<PopResponse>> PopFlow::claim_and_deliver(PopCall& pop, machin
     auto response = co_await wait_for_messages(pop, body, wakes_before, outcome);
     if (response) co_return *std::move(response);
   }
+}
+
+// Goes on with a pop whose outcome `asked` requests scans, until it has a match, has none left to scan or
+// must give up. A round that only passes messages is progress, so their number has no limit.
+OutcomeTask PopFlow::scan_and_claim(const PopCall& pop, machine::Command& command, bool wait,
+                                    machine::Outcome asked) {
+  const auto give_up = [this, &pop] { return should_give_up(pop); };
+  if (!wait)
+    std::get<PopCommand>(command.body).scan_before_us = std::get<PopOutcome>(asked.body).planned_at + 1;
+
+  FailedScans failed;
+  RequestResult<machine::Outcome> result = std::move(asked);
+  do {
+    const auto served = co_await scans_.serve(command, std::get<PopOutcome>(result->body), failed);
+    if (!served) co_return served.error();
+
+    command.request_id = submitter_.new_request_id();
+    result = co_await submitter_.run(command, give_up);
+  } while (needs_scans(result) && !give_up());
+  if (failure_of(result)) co_return result;
+
+  std::get<PopCommand>(command.body).scanned.clear();
+  if (failed.first && std::get<PopOutcome>(result->body).claims.empty()) co_return *std::move(failed.first);
+  co_return result;
 }
 
 // For a pop whose group has a rate or concurrency limit, returns the log time before which it cannot lease

@@ -7,6 +7,7 @@
 // Only the planner decides what a pop gets. A claim is a command, which leases ranges of offsets in an entry.
 // The messages are read afterwards, from memory, the log or the lake. What cannot be read, does not fit the
 // response budget or has lost its client is released again, so that it does not wait for the lease to expire.
+// The claim of a filtered group takes several commands, with a scan between each two (filter_scans.h).
 //
 // A long poll must not sleep while its group has a message to claim, yet waking every pop for every entry
 // would cost a command each. So an applied entry wakes only about as many pops of a group as it has ready
@@ -35,6 +36,7 @@
 #include "base/mutex.h"
 #include "broker/broker.h"
 #include "broker/cold/cold_lake.h"
+#include "broker/consume/filter_scans.h"
 #include "broker/consume/pop_waiters.h"
 #include "broker/consume/recent_messages.h"
 #include "broker/health.h"
@@ -110,6 +112,8 @@ class PopFlow {
 
  private:
   Task<RequestResult<PopResponse>> claim_and_deliver(PopCall& pop, machine::Command& command, bool wait);
+  OutcomeTask scan_and_claim(const PopCall& pop, machine::Command& command, bool wait,
+                             machine::Outcome asked);
   // wait_for_messages() and deliver() return nullopt if the pop should try again to lease messages.
   Task<std::optional<PopResponse>> wait_for_messages(PopCall& pop, const machine::PopCommand& body,
                                                      std::uint64_t wakes_before,
@@ -138,6 +142,7 @@ class PopFlow {
   const query::Reader& reader_;
   const std::function<std::int64_t()> log_time_offset_us_;
   PopWaiters waiters_{*context_.threads.timers};
+  FilterScans scans_{submitter_, reader_};
   RecentMessages recent_{context_.settings.recent_bytes_max, *context_.threads.timers};
   std::atomic<std::int64_t> last_pop_mono_us_{INT64_MIN};  // when the last pop ended
   struct {

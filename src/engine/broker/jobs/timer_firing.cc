@@ -38,8 +38,10 @@ std::optional<std::string> TimerFiring::warning() const {
   const Hold hold = hold_;
   if (hold == Hold::none) return std::nullopt;
   if (hold == Hold::key)
-    return "timers that were scheduled before their queue was encrypted wait until the leader can encrypt "
-           "them; give it the QUEEN_ENCRYPTION_KEY that is in use";
+    return "timers that were scheduled before their queue was encrypted, and encrypted schedules, wait for a "
+           "key that the leader lacks; give it the QUEEN_ENCRYPTION_KEY that is in use and any old ones, or "
+           "set "
+           "them again";
   return "timers of mirrored queues wait until the sink has read from its bucket the erasures since the "
          "restored backup; start the sink, or delete the row `erasures` in the KV namespace queen-s3 to fire "
          "them anyway";
@@ -68,7 +70,7 @@ Task<void> TimerFiring::run(Job& job) {
     DueTimers due = due_timers(deps_.state.rows(), now_us(), settings_, entry_bytes_max_,
                                starting ? deps_.node_started_at_us : 0, &waiting, bounds_,
                                keys.active() ? keys.cipher() : nullptr);
-    if (due.lacks_key && keys.cipher() != nullptr) {
+    if (due.lacks_key && keys.cipher() != nullptr && !keys.active()) {
       const Uuid request_id = make_uuid_v7(deps_.clock.wall_us(), deps_.random);
       const auto activated = co_await job.wait(activate_key(keys, submit_, request_id));
       if (!activated) job.fail("a command failed: " + std::string(name_of(activated.error().code)));
@@ -133,14 +135,17 @@ class Step {
         bytes_max_(std::min(bounds.timer_fire_bytes.get(), entry_bytes_max)) {}
 
   // Adds a due timer to the commands. Returns false if that would exceed their size limit. `cipher` is null
-  // unless the queue is encrypted.
-  bool add(store::TimerKey name, store::TimerRow row, const crypto::PayloadCipher* cipher) {
-    std::string message = row.raw ? raw_message(row.payload) : std::string(row.payload);
+  // unless the queue is encrypted. For a schedule, `row` is that of Occurrences::to_timer(), and `timer` has
+  // what that sets.
+  bool add(store::TimerKey name, store::TimerRow row, const crypto::PayloadCipher* cipher,
+           machine::TimerFireCommand::Timer timer) {
+    std::string message = row.raw ? raw_message(row.payload) : std::move(row.payload);
     if (cipher != nullptr && !std::exchange(row.encrypted, true))
       message = cipher->encrypt({crypto::Purpose::payload, name.tenant}, message);
 
     const std::uint64_t weight = kTimerWeight + message.size() + row.transaction_id.size() +
-                                 row.producer_sub.value_or(std::string()).size();
+                                 row.producer_sub.value_or(std::string()).size() +
+                                 (timer.sealed_payload ? timer.sealed_payload->size() : 0);
     if (count_ > 0 && weight_ + weight > bytes_max_) return false;
     weight_ += weight;
     ++count_;
@@ -156,7 +161,6 @@ class Step {
     if (times) times->add(MessageContent::of(message).timestamp_ms);
     frame_ends.push_back(static_cast<std::uint32_t>(batch.frames.size()));
 
-    auto& timer = fire.timers.emplace_back();
     timer.queue = std::move(name.queue);
     timer.key = std::move(name.timer);
     timer.message_id = row.message_id;
@@ -164,6 +168,7 @@ class Step {
     timer.item = item;
     if (row.attempts + 1 >= settings_.attempts_max)
       timer.dead_letter_payload = query::DeadLetterPayload{message, row.encrypted}.encode();
+    fire.timers.push_back(std::move(timer));
     return true;
   }
   bool full() const { return count_ >= settings_.fire_batch; }
@@ -246,6 +251,7 @@ struct DueSearch {
   WaitingTimers& waiting;
   const crypto::PayloadCipher* const cipher;
   Step step;
+  Occurrences occurrences{now_us, cipher};
   std::map<QueueName, QueueState> states = {};
   std::int64_t held = 0;
   bool lacks_key = false;
@@ -303,17 +309,20 @@ struct DueSearch {
         ++held;
         return true;
       }
-      return step.add(std::move(name), *std::move(row), state.encrypts ? cipher : nullptr);
+
+      machine::TimerFireCommand::Timer timer;
+      if (row->recurrence && !occurrences.to_timer(name, state.encrypts, *row, timer)) {
+        lacks_key = true;
+        ++held;
+        return true;
+      }
+      return step.add(std::move(name), *std::move(row), state.encrypts ? cipher : nullptr, std::move(timer));
     });
     return found;
   }
 };
 
 }  // namespace
-
-std::string raw_message(BytesView payload) {
-  return R"({"_raw_b64":")" + base64(payload) + "\"}";
-}
 
 void WaitingTimers::scheduled(std::int64_t due_us) {
   others_from_us = std::min(others_from_us, due_us);

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "broker/broker.h"
+#include "broker/jobs/occurrences.h"
 #include "broker/pipeline/submit.h"
 #include "broker/settings.h"
 #include "query/state/state_reads.h"
@@ -52,9 +53,6 @@ DueTimers due_timers(const store::SharedStore& store, std::int64_t now_us, const
                      std::uint64_t entry_bytes_max, std::int64_t restored_at = 0,
                      WaitingTimers* waiting = nullptr, const Bounds& bounds = kDefaultBounds,
                      const crypto::PayloadCipher* cipher = nullptr);
-
-// Returns a timer's raw payload as JSON: `{"_raw_b64":"…"}`.
-std::string raw_message(BytesView payload);
 
 // The leader's job that turns due timers into messages. Only one batch of timers is in flight, so no timer is
 // submitted twice and the timers of a partition stay in order. The referenced objects must outlive this one.

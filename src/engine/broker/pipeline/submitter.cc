@@ -51,9 +51,10 @@ struct ReadFailures {
   }
 
   // Returns whether a pop must fail with its first read error: it must if a read has failed and it has leased
-  // nothing. `outcome` may be null if the command is not a pop, because no read errors are recorded then.
+  // nothing, with nothing left to scan. `outcome` may be null if the command is not a pop, because no read
+  // errors are recorded then.
   bool must_report(const machine::PopOutcome* outcome) const {
-    return !all.empty() && outcome->claims.empty();
+    return !all.empty() && outcome->claims.empty() && outcome->scans.empty();
   }
 };
 

@@ -247,9 +247,10 @@ TenantLimiter::ChargeResult TenantLimiter::charge_timers(const std::string& tena
     horizon_s = row ? row->max_timer_horizon_s : 0;
   }
   if (horizon_s > 0 && delay_us_max > 0 && (delay_us_max - 1) / 1'000'000 >= horizon_s)
-    return std::unexpected(
-        Denied{Denied::invalid, "timer_horizon_exceeded",
-               fmt::format("this tenant may schedule timers at most {} s ahead", horizon_s), 0});
+    return std::unexpected(Denied{
+        Denied::invalid, "timer_horizon_exceeded",
+        fmt::format("this tenant may schedule timers at most {} s ahead, and none that repeats", horizon_s),
+        0});
   return charge(tenant, adds, "timers");
 }
 

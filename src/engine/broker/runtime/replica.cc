@@ -12,6 +12,7 @@
 #include "broker/consume/ack_flow.h"
 #include "broker/consume/consumers.h"
 #include "broker/consume/pop_flow.h"
+#include "broker/jobs/filter_skipper.h"
 #include "broker/jobs/jobs.h"
 #include "broker/metrics/request_metrics.h"
 #include "broker/pipeline/push_flow.h"
@@ -78,6 +79,7 @@ class Replica final : public Broker, WriteService, AdminService {
     if (cluster() == nullptr) jobs_.runner().set_leading(true);
     jobs_.start(&metrics_);
     jobs().add("idle-consumers", Runs::on_every_node, scan_lane(), Pace::none, &Consumers::run, &consumers_);
+    jobs().add("filters", Runs::on_the_leader, scan_lane(), Pace::normal, &FilterSkipper::run, &skipper_);
   }
 
   WriteService& writes() override { return *this; }
@@ -252,6 +254,7 @@ class Replica final : public Broker, WriteService, AdminService {
 
   void on_applied(const machine::Entry& entry, const machine::Applied& applied) {
     jobs_.after_apply(applied);
+    if (jobs().leading()) skipper_.after_apply(entry, applied);
     change_feeds_.add(entry, applied);
     for (const machine::Effect& effect : entry.effects) {
       tell_kv_watches(std::get_if<machine::KvPut>(&effect));
@@ -285,6 +288,7 @@ class Replica final : public Broker, WriteService, AdminService {
                               context_.settings.bounds.reads};
   Queries queries_{submitter_, reader_, history_};
   PopFlow pops_{submitter_, reader_, [this] { return pipeline_.log_time_offset_us(); }};
+  FilterSkipper skipper_{submitter_, reader_};
   ReplicaJobs jobs_;
   query::QueueReads resources_{context_.store,
                                context_.logs,

@@ -47,7 +47,7 @@ struct LogOf : RoutingContext {
           layout.of_partition(qlog::Layout::queue_id(effect.key.tenant, effect.key.queue), effect.key.pid));
     } else {
       static_assert(AnyEffectOf<E, Noop, GarbageAdd, DeleteChunk, KvPut, KvDelete, TraceAppend, TraceExpire,
-                                TraceDelete, ErasureSet, TimerUpsert, TimerDelete, TimerBackoff,
+                                TraceDelete, ErasureSet, TimerUpsert, TimerDelete, TimerAdvance, TimerBackoff,
                                 StreamsQueryUpsert, StreamsStatePut, StreamsStateDelete, FlagSet, QuotaSet,
                                 EphemeralConfigSet, EphemeralConfigDelete, SequenceSet, TransactorSet,
                                 StagedInsert, TimeRangeSet, MembershipSet, TenantPurge>);

@@ -53,6 +53,9 @@ class WakeUpCollector {
  public:
   explicit WakeUpCollector(store::Store& store) : store_(store), by_id_(store.take_ready_changes()) {}
 
+  void operator()(const TimerAdvance& timer) {
+    out_.timer_due = std::min(out_.timer_due.value_or(store::kNever), timer.deliver_at);
+  }
   void operator()(const TimerUpsert& timer) {
     out_.timer_due = std::min(out_.timer_due.value_or(store::kNever), timer.row.due());
   }

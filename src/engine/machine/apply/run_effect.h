@@ -82,6 +82,7 @@ Status run(const EffectContext& context, const ErasureSet& effect);
 Status run(const EffectContext& context, const RemnantSet& effect);
 Status run(const EffectContext& context, const TimerUpsert& effect);
 Status run(const EffectContext& context, const TimerDelete& effect);
+Status run(const EffectContext& context, const TimerAdvance& effect);
 Status run(const EffectContext& context, const TimerBackoff& effect);
 Status run(const EffectContext& context, const StreamsQueryUpsert& effect);
 Status run(const EffectContext& context, const StreamsStatePut& effect);

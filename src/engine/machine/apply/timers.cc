@@ -33,6 +33,21 @@ Status run(const EffectContext& context, const TimerDelete& timer) {
   return {};
 }
 
+Status run(const EffectContext& context, const TimerAdvance& timer) {
+  auto old = take(context, timer);
+  if (!old) return old.error();
+  if (!*old) return {};
+
+  store::TimerRow& row = **old;
+  row.deliver_at = timer.deliver_at;
+  row.message_id = timer.message_id;
+  row.visible_at.reset();
+  row.attempts = 0;
+  row.last_error.reset();
+  put(context, timer, row);
+  return {};
+}
+
 Status run(const EffectContext& context, const TimerBackoff& timer) {
   const auto old = take(context, timer);
   if (!old) return old.error();

@@ -13,6 +13,7 @@
 #include "machine/commands/dead_letters.h"
 #include "machine/commands/deletion.h"
 #include "machine/commands/erasure.h"
+#include "machine/commands/filters.h"
 #include "machine/commands/kv.h"
 #include "machine/commands/leases.h"
 #include "machine/commands/pop.h"
@@ -32,11 +33,10 @@
 namespace queen::machine {
 namespace detail {
 
-using AllCommands =
-    boost::mp11::mp_append<AckFamily, AdminFamily, CleaningFamily, ConfigureFamily, ControlFamily,
-                           DeadLetterFamily, DeletionFamily, ErasureFamily, KvFamily, LeaseFamily, PopFamily,
-                           ProduceFamily, PushFamily, RedriveFamily, RetentionFamily, SeekFamily,
-                           StreamsFamily, TimerFamily, TopicFamily, TraceFamily, TransactionFamily>;
+using AllCommands = boost::mp11::mp_append<
+    AckFamily, AdminFamily, CleaningFamily, ConfigureFamily, ControlFamily, DeadLetterFamily, DeletionFamily,
+    ErasureFamily, FilterFamily, KvFamily, LeaseFamily, PopFamily, ProduceFamily, PushFamily, RedriveFamily,
+    RetentionFamily, SeekFamily, StreamsFamily, TimerFamily, TopicFamily, TraceFamily, TransactionFamily>;
 
 template <class Body>
 using OutcomeOf = typename Body::Outcome;

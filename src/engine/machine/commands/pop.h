@@ -2,7 +2,7 @@
 #pragma once
 
 #include "base/shared_bytes.h"
-#include "machine/commands/command.h"
+#include "machine/commands/filters.h"
 
 namespace queen::machine {
 
@@ -62,13 +62,26 @@ struct PopCommand {
   // For a pop by namespace or task: the ids, ascending, of the queues whose messages the node has failed to
   // read. They are served last, whatever their priority.
   std::vector<std::uint64_t> unreadable_queues = {};
+  // If not empty, the filter with which the pop registers its group, or which the group must have. Codes:
+  // queue_not_found, where_mismatch, and those of FilterCommand.
+  std::string filter = {};
+  // Set by a connector, whose document decides the filter: `filter` replaces the group's, also if it is
+  // empty.
+  bool replaces_filter = false;
+  std::vector<ScanResult> scanned = {};  // for the ScanRequests of an earlier outcome; one for a partition
+  // If not 0, no scan is requested of messages from this time on. Otherwise a pop that does not wait would
+  // never end while messages arrive that do not match.
+  std::int64_t scan_before_us = 0;
 
   void check(CommandRules& rules) const {
     rules.cold_data(cold);
+    check_scans(rules, scanned);
+    rules.require(filter.size() <= kFilterBytesMax, "the filter is too long");
     rules.require(share || delivery_limit == 0, "only a share pop has a delivery limit");
   }
   std::uint64_t estimated_bytes() const {
-    return kCommandBytes * (1 + std::uint64_t{partitions_max} + starts.size());
+    return kCommandBytes * (1 + std::uint64_t{partitions_max} + starts.size() + scanned.size()) +
+           filter.size();
   }
   bool grows() const { return false; }
 };
@@ -76,9 +89,10 @@ BOOST_DESCRIBE_STRUCT(PopCommand, (),
                       (queue, partition, labels, group, batch, partitions_max, lease_seconds,
                        commit_on_delivery, subscription, conflation, autopilot_batch, autopilot_partitions,
                        lease_id, queue_uuid, group_uuid, cold, share, delivery_limit, starts,
-                       unreadable_queues))
+                       unreadable_queues, filter, replaces_filter, scanned, scan_before_us))
 
 struct PopClaim {
+  static constexpr std::size_t kOriginalFields = 12;
   Pid pid;
   std::uint64_t queue_id = 0;
   SharedBytes queue;  // the queue's name; set only for a pop by namespace or task
@@ -93,10 +107,16 @@ struct PopClaim {
   // The lease has a single message that has used up its deliveries. The broker dead-letters it instead of
   // delivering it.
   bool exhausted = false;
+  // In a filtered group, the messages to deliver. Those at `first` and `last` are among them.
+  std::optional<store::Matches> matches = {};
+
+  bool delivers(std::uint64_t offset) const {
+    return !matches || matches->has(static_cast<std::int64_t>(offset));
+  }
 };
 BOOST_DESCRIBE_STRUCT(PopClaim, (),
                       (pid, queue_id, queue, partition, first, last, deliver_from, delivery_attempt, cold,
-                       after_expiry, expiries, exhausted))
+                       after_expiry, expiries, exhausted, matches))
 
 struct PopOutcome {
   static constexpr std::size_t kOutcomeId = 2;
@@ -116,10 +136,14 @@ struct PopOutcome {
   // Nothing was leased, because the group is still being registered, or its index of partitions with messages
   // is still being built. Try again at `recheck_at`.
   bool indexing = false;
+  bool filtered = false;  // the group has a filter; not set by a pop by namespace or task
+  // Messages to test before resubmitting. If there are any, nothing was leased, but cursors may have moved.
+  std::vector<ScanRequest> scans = {};
+  std::int64_t planned_at = 0;  // set with `scans`: the log time, for PopCommand::scan_before_us
 };
 BOOST_DESCRIBE_STRUCT(PopOutcome, (),
                       (claims, recheck_at, conflation, conflation_conflict, batch, partitions_max, cold_reads,
-                       paced, throttled, indexing))
+                       paced, throttled, indexing, filtered, scans, planned_at))
 
 using PopFamily = Family<PopCommand>;
 

@@ -41,6 +41,7 @@ BOOST_DESCRIBE_STRUCT(TraceDelete, (), (key))
 BOOST_DESCRIBE_STRUCT(ErasureSet, (), (key, row))
 BOOST_DESCRIBE_STRUCT(TimerUpsert, (), (tenant, queue, key, row))
 BOOST_DESCRIBE_STRUCT(TimerDelete, (), (tenant, queue, key))
+BOOST_DESCRIBE_STRUCT(TimerAdvance, (), (tenant, queue, key, deliver_at, message_id))
 BOOST_DESCRIBE_STRUCT(TimerBackoff, (), (tenant, queue, key, visible_at, attempts, last_error, updated_at))
 BOOST_DESCRIBE_STRUCT(StreamsQueryUpsert, (), (tenant, id, row))
 BOOST_DESCRIBE_STRUCT(StreamsStatePut, (), (id, pid, key, row))
@@ -163,6 +164,7 @@ std::uint16_t version_of(const Effect& effect) {
   if (const auto* staged = std::get_if<StagedInsert>(&effect)) return staged->row.version();
   if (const auto* queue = std::get_if<QueueUpsert>(&effect)) return queue->row.version();
   if (const auto* group = std::get_if<GroupUpsert>(&effect)) return group->row.version();
+  if (const auto* timer = std::get_if<TimerUpsert>(&effect)) return timer->row.recurrence ? 2 : 1;
   if (const auto* dead_letter = std::get_if<DlqInsert>(&effect)) return dead_letter->row.version();
   if (const auto* redriven = std::get_if<RedrivenInsert>(&effect)) return redriven->row.version();
   if (const auto* sequence = std::get_if<SequenceSet>(&effect)) {

@@ -58,7 +58,7 @@ struct QueueDelete {
   std::string tenant, queue;
 };
 struct GroupUpsert {
-  static constexpr EffectKind kKind{3, {1, 12}};
+  static constexpr EffectKind kKind{3, {1, 12, 20}};
   std::string tenant, queue, group;
   store::GroupRow row;
 };
@@ -97,7 +97,7 @@ struct Append {
 };
 
 struct CursorSet {
-  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, 11, 15}};
+  static constexpr EffectKind kKind{8, {1, 1, 1, 3, 5, 11, 15, 20}};
   Pid pid;
   SharedBytes group;
   store::CursorRow row;
@@ -215,13 +215,20 @@ struct ErasureSet {
   std::optional<store::ErasureRow> row;
 };
 struct TimerUpsert {
-  static constexpr EffectKind kKind{15, {4}};
+  static constexpr EffectKind kKind{15, {4, 20}};
   std::string tenant, queue, key;
   store::TimerRow row;
 };
 struct TimerDelete {
   static constexpr EffectKind kKind{16, {4}};
   std::string tenant, queue, key;
+};
+// Sets a schedule to its next occurrence, and forgets its failures. Ignored if the timer does not exist.
+struct TimerAdvance {
+  static constexpr EffectKind kKind{60, {20}};
+  std::string tenant, queue, key;
+  std::int64_t deliver_at = 0;
+  Uuid message_id;
 };
 // Postpones a timer to `visible_at` after it failed to fire. Ignored if the timer does not exist.
 struct TimerBackoff {
@@ -391,7 +398,7 @@ using EffectVariant =
                  EphemeralConfigSet, EphemeralConfigDelete, MembershipSet, TenantPurge, RedriveSet,
                  RedrivenInsert, RedrivenDelete, TopicSet, SequenceSet, TransactorSet, StagedInsert,
                  TraceDelete, ErasureSet, BaseSet, BlockAppend, TimeRangeSet, CountsAdd, GroupRateSet,
-                 RemnantSet>;
+                 RemnantSet, TimerAdvance>;
 }  // namespace detail
 
 using Effect = OutOfLine<detail::EffectVariant>;

@@ -145,8 +145,11 @@ struct WellFormedCheck {
   }
   bool operator()(const TraceExpire& effect) const { return effect.limit > 0; }
   bool operator()(const TimerUpsert& effect) const {
-    return non_empty(effect.tenant, effect.queue, effect.key, effect.row.partition,
-                     effect.row.transaction_id);
+    return non_empty(effect.tenant, effect.queue, effect.key, effect.row.partition) &&
+           effect.row.transaction_id.empty() == effect.row.recurrence.has_value() && effect.row.valid();
+  }
+  bool operator()(const TimerAdvance& effect) const {
+    return non_empty(effect.tenant, effect.queue, effect.key);
   }
   bool operator()(const TimerDelete& effect) const {
     return non_empty(effect.tenant, effect.queue, effect.key);

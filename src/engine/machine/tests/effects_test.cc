@@ -126,6 +126,24 @@ TEST(EntryCodec, EncodesARemnantExactlyAsGolden) {
   EXPECT_EQ(hex_lower(encode_entry(entry)), golden("version_20_remnant.hex"));
 }
 
+TEST(EntryCodec, EncodesFiltersAndSchedulesExactlyAsGolden) {
+  store::GroupRow group;
+  group.filter = R"([{"field":"data","op":"exists"}])";
+  store::CursorRow cursor;
+  cursor.matches = {.filter = 7, .first = 3, .last = 5, .bits = "\x05"};
+  store::TimerRow timer;
+  timer.partition = "p";
+  timer.recurrence = {.cron = "0 2 * * *", .zone = "Europe/Oslo"};
+
+  Entry entry;
+  entry.effects = {GroupUpsert{"t", "q", "g", group}, CursorSet{.pid = Pid{3}, .group = "g", .row = cursor},
+                   TimerUpsert{"t", "q", "k", timer}, TimerAdvance{"t", "q", "k", 9, numbered_uuid(2)}};
+  entry.commands = {{numbered_uuid(1), 0, 4}};
+  const Bytes bytes = encode_entry(entry);
+  EXPECT_EQ(hex_lower(bytes), golden("version_20_delivery.hex"));
+  EXPECT_EQ(encode_entry(decode_entry(bytes).value()), bytes);
+}
+
 TEST(EntryCodec, EncodesTheRateOfAGroupExactlyAsGolden) {
   Entry entry;
   entry.effects = {GroupRateSet{{"t", "q", "g"}, 7}, GroupRateSet{{"t", "q", "g"}, std::nullopt}};

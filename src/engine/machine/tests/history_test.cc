@@ -146,6 +146,15 @@ TEST_F(BeyondRetention, AnOperatorDeadLettersARedrivenCopyWithoutTheLake) {
   EXPECT_EQ(last_dead_letter(), "payload of a");
 }
 
+TEST_F(BeyondRetention, WhatWasReadFromTheLakeBeforeAnErasureIsNotLeased) {
+  ASSERT_TRUE(one<EraseOutcome>(EraseCommand{"q", "p"}).row);
+  push("p", {"d"});
+
+  const PopOutcome popped = pop_with(from_lake(0));
+  ASSERT_EQ(popped.claims.size(), 1U);
+  EXPECT_EQ(popped.claims[0].first, 3U);
+}
+
 TEST_F(BeyondRetention, NeitherTheHoldNorThePartitionEnds) {
   const std::int64_t later = now + 400 * 86'400 * kSecondUs;
   EXPECT_EQ(cutoffs_of(options_, later, now, 0).all, now);

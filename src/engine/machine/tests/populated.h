@@ -73,6 +73,9 @@ class Populator {
   static void make_consistent(PushCommand& push) { push.batch_bytes_max = 1U << 20; }
   static void make_consistent(ColdAppend& append) { append.hashes.resize(2 * kHashBytes, '#'); }
   static void make_consistent(TimerFireCommand::Timer& timer) { timer.batch = timer.item = 0; }
+  static void make_consistent(store::Matches& matches) { matches.bits = "\x03"; }
+  static void make_consistent(store::Recurrence& recurrence) { recurrence.interval_us = 0; }
+  static void make_consistent(TimerOp& op) { op.transaction_id.clear(); }
 
   std::uint8_t count_ = 0;
 };

@@ -105,6 +105,7 @@ std::optional<store::Partition> MessageSearch::next_partition() {
                 "the search would have to begin in the base");
   at_.offset = std::max(*pid == at_.pid ? at_.offset : 0, store::first_readable(view, *row));
   at_.pid = *pid;
+  place_matches_ = !query_.filter || query_.filter->matches_place(query_.queue, view->partition_name(*pid));
   return row;
 }
 
@@ -128,7 +129,7 @@ Task<RequestResult<void>> MessageSearch::search_partition(const store::Partition
   const auto end = co_await offset_at(row, to_us);
   if (!end) co_return end.error();
 
-  for (at_.offset = *first; at_.offset < *end;) {
+  for (at_.offset = *first; place_matches_ && at_.offset < *end;) {
     const auto read = co_await in_loop(read_next(*end));
     if (!read || (at_.offset < *end && must_stop())) co_return read;
   }
@@ -173,7 +174,10 @@ Task<RequestResult<void>> MessageSearch::read_next(std::int64_t end) {
 
 bool MessageSearch::add_if_match(const Message& decrypted) {
   std::optional<std::string> decoded;
-  if (matches_content(decrypted.payload, decoded)) {
+  const bool passes_filter =
+      !query_.filter ||
+      query_.filter->matches_message(decrypted.transaction_id, MessageContent::of(decrypted.payload));
+  if (passes_filter && matches_content(decrypted.payload, decoded)) {
     if (auto view = describe_(at_.pid, decrypted)) page_.messages.push_back(*std::move(view));
     payload_bytes_ += decrypted.rendered_bytes() + (decoded ? decoded->size() : 0);
   }

@@ -13,6 +13,7 @@
 #include "base/time_units.h"
 #include "json/reader.h"
 #include "machine/model/decimal.h"
+#include "query/filter/filter.h"
 #include "query/read/reader.h"
 #include "query/resources.h"
 
@@ -44,6 +45,7 @@ struct SearchQuery {
   // The value that the payload must have at the JSON pointer `pointer`: the text of a string, or a number,
   // true, false or null.
   std::optional<std::string> value;
+  std::optional<Filter> filter{};
   // Converts a binary payload to JSON, so that the JSON pointer `pointer` can be applied to it. Returns an
   // empty string if it cannot. May be null.
   std::function<std::string(BytesView value)> decode{};
@@ -122,6 +124,7 @@ class MessageSearch {
   const std::optional<machine::Decimal> number_;
   std::int64_t turn_mono_us_ = clock_.mono_us();  // when the search last resumed after yielding the thread
   Scope scope_;
+  bool place_matches_ = true;  // the filter allows the current partition
   SearchCursor at_;
   SearchPage page_;
   std::uint64_t payload_bytes_ = 0;

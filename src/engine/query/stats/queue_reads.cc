@@ -301,6 +301,7 @@ RequestResult<std::optional<DepthView>> QueueReads::depth_of_group(const std::st
   const bool wants_all = !registration || registration->mode == store::GroupMode::all;
   DepthView out;
   out.conflation = registration && registration->conflation;
+  if (registration) out.filter = registration->filter;
 
   // A partition in which the group has no cursor, so that its starting offset must be looked up by time in
   // the log's index, outside the store lock.

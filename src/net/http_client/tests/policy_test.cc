@@ -125,5 +125,34 @@ TEST(LinkLocal, RecognisesEverySpelling) {
     EXPECT_FALSE(is_link_local_or_metadata(host)) << host;
 }
 
+TEST(Addresses, OnlyGloballyReachableOnesArePublic) {
+  for (const char* host : {"0.0.0.0",
+                           "10.1.2.3",
+                           "100.127.0.1",
+                           "127.1",
+                           "0x7f000001",
+                           "169.254.1.1",
+                           "172.31.255.255",
+                           "192.168.0.1",
+                           "198.19.0.1",
+                           "224.0.0.1",
+                           "255.255.255.255",
+                           "168.63.129.16",
+                           "::",
+                           "::1",
+                           "::ffff:10.0.0.1",
+                           "64:ff9b::7f00:1",
+                           "64:ff9b:1::808:808",
+                           "2002:c0a8:1::1",
+                           "2001::1",
+                           "fc00::1",
+                           "fe80::1",
+                           "ff02::1"})
+    EXPECT_FALSE(may_be_public(host)) << host;
+  for (const char* host :
+       {"1.1.1.1", "100.128.0.1", "172.32.0.1", "::ffff:8.8.8.8", "2001:4860::1", "2a00::1", "example.com"})
+    EXPECT_TRUE(may_be_public(host)) << host;
+}
+
 }  // namespace
 }  // namespace queen::http_client::policy_test

@@ -1,4 +1,4 @@
-// `queenctl apply`: makes queues, consumer groups and connectors match YAML manifests.
+// `queenctl apply`: makes queues, consumer groups, schedules and connectors match YAML manifests.
 #include <fmt/ranges.h>
 
 #include <algorithm>
@@ -8,6 +8,7 @@
 #include "cli/commands/connector/document.h"
 #include "cli/commands/connector/report.h"
 #include "cli/commands/groups.h"
+#include "cli/commands/timer.h"
 #include "cli/framework/api_call.h"
 #include "cli/framework/input.h"
 #include "cli/framework/interrupt.h"
@@ -68,16 +69,18 @@ Status check_manifest(JsonView manifest) {
   if (Status spelled = check_spellings(manifest, kRequired); !spelled) return spelled;
 
   const std::string kind = manifest["kind"].text(), from = manifest["from"].text();
-  if (kind != "Queue" && kind != "ConsumerGroup" && kind != "Connector")
-    return Error{Errc::invalid, fmt::format("kind must be Queue, ConsumerGroup or Connector, not {}",
-                                            manifest["kind"].json())};
+  if (kind != "Queue" && kind != "ConsumerGroup" && kind != "Schedule" && kind != "Connector")
+    return Error{Errc::invalid,
+                 fmt::format("kind must be Queue, ConsumerGroup, Schedule or Connector, not {}",
+                             manifest["kind"].json())};
   for (const std::string_view field : {"name", "queue"})
     if (manifest[field].kind() == JsonKind::array || manifest[field].kind() == JsonKind::object)
       return Error{Errc::invalid, fmt::format("{} must be a string", field)};
   if (manifest["name"].text().empty()) return Error{Errc::invalid, "name is missing"};
 
   if (kind == "Connector")
-    return check_field_names(manifest, {"kind", "name", "enabled", "engine", "connection", "source", "sink"});
+    return check_field_names(
+        manifest, {"kind", "name", "enabled", "engine", "connection", "endpoint", "source", "sink"});
 
   if (kind == "Queue") {
     for (const auto& [name, value] : manifest["options"].fields())
@@ -89,6 +92,11 @@ Status check_manifest(JsonView manifest) {
   }
 
   if (manifest["queue"].text().empty()) return Error{Errc::invalid, "queue is missing"};
+  if (kind == "Schedule") {
+    const auto operation = schedule_from_manifest(manifest);
+    return operation ? Status() : Status(operation.error());
+  }
+
   if (from != "beginning" && from != "now" && (!from.empty() || manifest["limits"].is_null()))
     return Error{Errc::invalid, "from must be beginning or now"};
   Status known = check_field_names(manifest, {"kind", "name", "queue", "from", "limits"});
@@ -302,8 +310,28 @@ Expected<Change> plan_connector(Invocation& in, JsonView manifest) {
       .action = "update", .detail = fmt::to_string(fmt::join(differences, ", ")), .requests = {put}};
 }
 
+Expected<Change> plan_schedule(Invocation& in, JsonView manifest) {
+  const std::string operation = schedule_from_manifest(manifest).value();
+  const auto body =
+      in.call({.path = fmt::format("/api/v1/timers/{}/{}", percent_encode_name(manifest["queue"].text()),
+                                   percent_encode_name(manifest["name"].text()))});
+  if (!body) return body.error();
+
+  const Request set{.method = "POST",
+                    .path = "/api/v1/timers",
+                    .body = json_array({operation}),
+                    .retry = Retry::idempotent};
+  const JsonView pending(*body);
+  if (!pending["found"].is_true()) return Change{"create", "on " + manifest["queue"].text(), {set}};
+
+  const auto differences = schedule_differences(pending, JsonView(operation));
+  if (differences.empty()) return Change{"unchanged"};
+  return Change{"update", fmt::to_string(fmt::join(differences, ", ")), {set}};
+}
+
 Expected<Change> plan_manifest(Invocation& in, JsonView manifest) {
   const std::string kind = manifest["kind"].text();
+  if (kind == "Schedule") return plan_schedule(in, manifest);
   if (kind == "Connector") return plan_connector(in, manifest);
   return kind == "Queue" ? plan_queue(in, manifest) : plan_group(in, manifest);
 }
@@ -395,7 +423,7 @@ Outcome run_apply(Invocation& in) {
 Command apply_command() {
   return {
       .name = "apply",
-      .summary = "Create and update queues, consumer groups and connectors from YAML",
+      .summary = "Create and update queues, consumer groups, schedules and connectors from YAML",
       .options = {{"-f,--file!", Type::file, "Manifests separated by ---; - for stdin"},
                   {"--dry-run", Type::flag, "Show the changes and make none"},
                   kYesOption},
@@ -420,7 +448,11 @@ Command apply_command() {
           "and\n"
           "the password keep their values. What its database lacks is a warning, unless that keeps an outbox "
           "from starting.\n"
-          "No queue, group or connector is deleted. A lower retention is confirmed as by `queue configure`.\n"
+          "An HTTP delivery has endpoint in place of connection, with secretsEnv and headersEnv for its "
+          "credentials.\n"
+          "A Schedule has name (its key), queue, cron with timeZone or else every, and perhaps partition and "
+          "data.\n"
+          "Nothing is deleted. A lower retention is confirmed as by `queue configure`.\n"
           "The status is 4 if nothing differs."};
 }
 

@@ -15,6 +15,7 @@ std::vector<Group> client_commands() {
       messages_commands(),
       dlq_commands(),
       kv_commands(),
+      timer_commands(),
       connector_commands(),
       {.name = "", .commands = {apply_command()}},
       status_commands(),

@@ -147,6 +147,8 @@ Command pop_command() {
            {"--task", Type::text, "Pop from the queues with this label, without waiting", "?task"},
            {"--from-mode", Type::text, "Where a new group starts: new or all", "?subscriptionMode"},
            {"--since", Type::time, "The time at which a new group starts", "?subscriptionFrom"},
+           {"--where", Type::text, "The filter that a new group gets, such as \"data.total >= 50\"",
+            "?where"},
            {"--conflation", Type::flag, "Take only the newest message of each partition", "?conflation"},
            {"--ack", Type::flag, "Acknowledge the messages once they are written"},
            {"--commit-on-delivery", Type::flag, "Acknowledge them before they are sent",

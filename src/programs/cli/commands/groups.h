@@ -22,6 +22,7 @@ Group lag_commands();  // lag, replay; in cg.cc
 Group messages_commands();
 Group dlq_commands();  // in messages.cc
 Group kv_commands();
+Group timer_commands();
 Group connector_commands();
 Group access_commands();
 Group tenant_commands();

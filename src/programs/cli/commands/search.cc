@@ -108,6 +108,7 @@ Command search_command() {
                   {"--key", Type::text, "The key", "?key"},
                   {"--header", Type::text, "NAME=VALUE, or NAME for any value"},
                   {"--field", Type::text, "POINTER=VALUE, or a JSON pointer alone for any value"},
+                  {"--where", Type::text, "Conditions as in the filter of a consumer group", "?where"},
                   {"-p,--partition", Type::text, "Only this partition", "?partition"},
                   {"--from", Type::time, "Only messages stored from this time", "?from"},
                   {"--to", Type::time, "Only messages stored before this time", "?to"},

@@ -130,7 +130,7 @@ Task<Reply<MessagePage>> list_messages(Request& request, Query<BrowseQuery> in) 
 constexpr std::size_t kPointerBytesMax = 256;
 
 struct SearchParameters {
-  std::optional<std::string> id, key, header, header_value, pointer, value, partition, cursor;
+  std::optional<std::string> id, key, header, header_value, pointer, value, where, partition, cursor;
   std::optional<Instant> from, to;
   std::size_t limit = 100;
   static constexpr ErrorCode kCode = ErrorCode::bad_request;
@@ -145,6 +145,7 @@ struct SearchParameters {
       field("value",
             "What is there: a string without quotes, a number, true, false or null. Defaults to anything.")
           .allow_empty(),
+      field("where", "Conditions as in the filter of a consumer group."),
       field("partition", "Only this partition."),
       field("cursor", "The `next` of the previous response."),
       field("from", "Inclusive. Defaults to the oldest message."),
@@ -152,7 +153,8 @@ struct SearchParameters {
       field("limit", "The most messages in this response.").range(1, 1000)};
 };
 BOOST_DESCRIBE_STRUCT(SearchParameters, (),
-                      (id, key, header, header_value, pointer, value, partition, cursor, from, to, limit))
+                      (id, key, header, header_value, pointer, value, where, partition, cursor, from, to,
+                       limit))
 
 struct SearchResults {
   const query::SearchPage& page;
@@ -175,8 +177,8 @@ BOOST_DESCRIBE_STRUCT(SearchResults, (), (messages, next, progress, scanned, unr
 RequestResult<void> check_search(const SearchParameters& in, const query::SearchQuery& query) {
   if (in.header_value && !in.header) return bad_request("headerValue needs header");
   if (in.value && !in.pointer) return bad_request("value needs pointer");
-  if (!in.id && !in.key && !in.header && !in.pointer)
-    return bad_request("give at least one of id, key, header and pointer");
+  if (!in.id && !in.key && !in.header && !in.pointer && !in.where)
+    return bad_request("give at least one of id, key, header, pointer and where");
 
   if (in.pointer && !query.pointer)
     return bad_request("pointer must be a JSON pointer such as /order/total, with ~0 for ~ and ~1 for /");
@@ -202,6 +204,11 @@ Task<Reply<SearchResults>> search(Request& request, Query<SearchParameters> in) 
   if (auto refusal = request.authorize(Action::read, Resource::messages(query.queue, query.partition)))
     co_return *refusal;
   if (const auto valid = check_search(in, query); !valid) co_return valid.error();
+  if (in.where) {
+    auto filter = query::Filter::parse(*in.where);
+    if (!filter) co_return filter.error();
+    query.filter = *std::move(filter);
+  }
 
   std::uint64_t undecoded = 0;
   if (request.settings().decoder)

@@ -535,7 +535,7 @@ std::vector<Route> routes() {
                     "Accepts all messages or none, and creates the queue if needed. A crash loses them.")
           .example(R"({"queue":"presence","messages":[{"payload":{"user":7}}]})", R"({"pushed":1})"),
       route<pop>(get, "/api/v1/ephemeral/pop", kPop, kInInput, bounded)
-          .unsupported({"query", "where", kFilteredGroups})
+          .unsupported({"query", "where", "filters on ephemeral queues; use a durable queue"})
           .describe(
               "ephemeralPop", "Pop messages from an in-memory queue",
               "Leases the messages until they are acknowledged. Returns an empty list if there are none."),

@@ -3,8 +3,10 @@
 
 #include <set>
 
+#include "api/routes/filter_fields.h"
 #include "api/visibility.h"
 #include "base/time_units.h"
+#include "query/filter/filter.h"
 #include "query/state/state_reads.h"
 
 namespace queen::api::group_routes {
@@ -28,6 +30,10 @@ store::GroupKind kind_of(const query::GroupOnQueue& group) {
   return group.registration ? group.registration->kind : store::GroupKind::queen;
 }
 
+FilterFields filter_of(const query::GroupOnQueue& group) {
+  return group.registration ? FilterFields::of(group.registration->filter) : FilterFields();
+}
+
 struct ConsumerGroup {
   std::string_view name;
   std::array<std::string_view, 1> topics;
@@ -39,8 +45,10 @@ struct ConsumerGroup {
   std::optional<std::string_view> subscription_mode{};
   std::optional<Instant> subscription_timestamp{}, subscription_created_at{};
   bool conflation;
+  FilterFields filter;
   Omitted<query::Limit> limited_by;
   static constexpr std::array kFields{
+      field("filter").flatten(),
       field("limited_by", "A limit that some of its messages wait for."),
       field("max_time_lag", "The age in seconds of the oldest message that it has not consumed."),
       field("state", "Lagging (by over 5 minutes), Dead (has consumed nothing) or Stable."),
@@ -50,7 +58,7 @@ struct ConsumerGroup {
 BOOST_DESCRIBE_STRUCT(ConsumerGroup, (),
                       (name, topics, queue_name, members, partition_cursors, partitions_with_lag, total_lag,
                        max_time_lag, state, storage, kind, subscription_mode, subscription_timestamp,
-                       subscription_created_at, conflation, limited_by))
+                       subscription_created_at, conflation, filter, limited_by))
 
 ConsumerGroup summarize(const query::GroupOnQueue& group) {
   ConsumerGroup out{.name = group.group,
@@ -62,6 +70,7 @@ ConsumerGroup summarize(const query::GroupOnQueue& group) {
                     .state = group.consumed ? "Stable" : "Dead",
                     .kind = kind_of(group),
                     .conflation = conflates(group),
+                    .filter = filter_of(group),
                     .limited_by = group.limit};
   if (out.max_time_lag > kLaggingSeconds) out.state = "Lagging";
   if (!group.registration || group.group == machine::kQueueMode) return out;
@@ -103,9 +112,11 @@ BOOST_DESCRIBE_STRUCT(GroupPartition, (),
 struct GroupQueue {
   bool conflation;
   store::GroupKind kind;
+  FilterFields filter;
   std::vector<GroupPartition> partitions{};
+  static constexpr std::array kFields{field("filter").flatten()};
 };
-BOOST_DESCRIBE_STRUCT(GroupQueue, (), (conflation, kind, partitions))
+BOOST_DESCRIBE_STRUCT(GroupQueue, (), (conflation, kind, filter, partitions))
 using GroupByQueue = std::vector<std::pair<std::string_view, GroupQueue>>;
 
 Reply<GroupByQueue> get_group(Request& request) {
@@ -118,7 +129,8 @@ Reply<GroupByQueue> get_group(Request& request) {
   GroupByQueue out;
   for (const query::GroupOnQueue& queue : queues) {
     auto& partitions =
-        out.emplace_back(queue.queue, GroupQueue{conflates(queue), kind_of(queue)}).second.partitions;
+        out.emplace_back(queue.queue, GroupQueue{conflates(queue), kind_of(queue), filter_of(queue)})
+            .second.partitions;
     for (const query::GroupCursor& at : queue.cursors)
       partitions.push_back(
           {at.partition, lease_text(at), {}, at.total_consumed, at.lag, at.lag_us / kSecondUs, at.limit});
@@ -327,8 +339,13 @@ Task<Reply<SeekResponse>> seek(Request& request, OptionalBody<SeekRequest> in) {
 
 struct SubscriptionRequest {
   wire::Deferred<Instant> subscription_timestamp;  // the response repeats it as sent
+  std::optional<std::string> queue;
+  std::optional<JsonValue> where;
+  static constexpr std::array kFields{
+      field("queue", "The queue whose filter `where` replaces.").non_empty(),
+      field("where", "A text or a list of conditions. An empty list removes the filter.")};
 };
-BOOST_DESCRIBE_STRUCT(SubscriptionRequest, (), (subscription_timestamp))
+BOOST_DESCRIBE_STRUCT(SubscriptionRequest, (), (subscription_timestamp, queue, where))
 struct Subscribed {
   bool success;
   std::string_view consumer_group, new_timestamp;
@@ -336,8 +353,43 @@ struct Subscribed {
 };
 BOOST_DESCRIBE_STRUCT(Subscribed, (), (success, consumer_group, new_timestamp, rows_updated))
 
-Task<Reply<Subscribed>> subscribe(Request& request, OptionalBody<SubscriptionRequest> in) {
+struct FilterReplaced {
+  bool success = true;
+  std::string_view consumer_group, queue;
+  FilterFields filter;
+  static constexpr std::array kFields{field("filter").flatten()};
+};
+BOOST_DESCRIBE_STRUCT(FilterReplaced, (), (success, consumer_group, queue, filter))
+
+using SubscribeReply = Reply<Subscribed, FilterReplaced>;
+
+// `in` has `where`.
+Task<SubscribeReply> replace_filter(Request& request, const SubscriptionRequest& in) {
+  if (!in.queue || !in.subscription_timestamp.is_null())
+    co_return bad_request("where needs a queue, and cannot be combined with subscriptionTimestamp");
+  machine::FilterCommand command{.queue = *in.queue, .group = request.param("group"), .filter = {}};
+  if (auto refusal = authorize_move(request, Resource::queue(command.queue, Names::every(), command.group)))
+    co_return *refusal;
+
+  const JsonValue& where = in.where.value();
+  if (const auto list = elements_of(where); (!list || !list->empty()) && string_of(where) != "[]") {
+    const auto filter = query::Filter::parse(where);
+    if (!filter) co_return filter.error();
+    command.filter = filter->json();
+  }
+
+  if (auto refusal = request.broker().queries().state().require_upgrade_complete("where")) co_return *refusal;
+  if (const auto stored = co_await request.submit(command); !stored) co_return stored.error();
+  co_return FilterReplaced{
+      .consumer_group = command.group, .queue = command.queue, .filter = FilterFields::of(command.filter)};
+}
+
+Task<SubscribeReply> subscribe(Request& request, OptionalBody<SubscriptionRequest> in) {
   if (auto error = request.check_path_names()) co_return *error;
+  if (in && in->where && !in->where->is_null()) co_return co_await replace_filter(request, *in);
+  if (in && in->queue)
+    co_return bad_request("queue needs where; subscriptionTimestamp applies to every queue");
+
   const std::string text = in ? string_of(in->subscription_timestamp).value_or("") : "";
   const auto from_us = wire::InstantMs::parse(text);
   if (!from_us) co_return bad_request("subscriptionTimestamp must be a timestamp (ISO-8601)");
@@ -408,9 +460,10 @@ std::vector<Route> routes() {
           .describe("seekPartition", "Move a group in one partition", kSeek)
           .responds<SeekError>(404, "No such queue or partition."),
       route<subscribe>(post, "/api/v1/consumer-groups/:group/subscription", kConfigure, kInInput, bounded)
-          .unsupported({"body", "where", kFilteredGroups})
-          .describe("setSubscription", "Set where a group starts",
-                    "`subscriptionTimestamp` is required. It applies to partitions without a cursor."),
+          .describe("setSubscription", "Set where a group starts, or its filter",
+                    "`subscriptionTimestamp` applies to partitions without a cursor. `queue` and `where` "
+                    "replace the "
+                    "filter, from the group's cursors on."),
       route<delete_group>(del, "/api/v1/consumer-groups/:group", kAdminister, in_path(Action::manage),
                           bounded)
           .describe("deleteGroup", "Delete a group on every queue", kDelete),

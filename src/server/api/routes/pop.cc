@@ -2,6 +2,8 @@
 #include "api/resources.h"
 #include "api/route.h"
 #include "base/time_units.h"
+#include "query/filter/filter.h"
+#include "query/state/state_reads.h"
 #include "request/derived_labels.h"
 
 namespace queen::api::pop_routes {
@@ -20,6 +22,7 @@ constexpr std::int64_t kParkedGraceMs = 250;
 
 struct PinnedQuery {
   std::string consumer_group, consumer, subscription_mode, subscription_from;
+  std::string where;
   std::optional<bool> conflation;
   std::optional<std::uint32_t> batch;
   std::optional<std::int64_t> timeout;
@@ -31,6 +34,9 @@ struct PinnedQuery {
             "Names this consumer to operators; up to 128 bytes. Defaults to the header Queen-Consumer."),
       field("subscription_mode", "Where a new consumer group starts: new or all."),
       field("subscription_from", "now or an ISO instant; wins over the mode."),
+      field("where",
+            "The group's filter, such as `data.total >= 50`. Its first pop sets it, and a later one may "
+            "repeat it."),
       field("conflation", "Deliver only the newest message of each partition."),
       // The batch is limited to what one ack request can acknowledge.
       field("batch", "Maximum messages across all partitions; 200 by default.").clamp(1, kAcksMax),
@@ -45,8 +51,8 @@ struct PinnedQuery {
       field("wait", "Long poll: hold the request until there is a message.")};
 };
 BOOST_DESCRIBE_STRUCT(PinnedQuery, (),
-                      (consumer_group, consumer, subscription_mode, subscription_from, conflation, batch,
-                       timeout, lease_seconds, commit_on_delivery, auto_ack, frames, wait))
+                      (consumer_group, consumer, subscription_mode, subscription_from, where, conflation,
+                       batch, timeout, lease_seconds, commit_on_delivery, auto_ack, frames, wait))
 struct UnpinnedQuery : PinnedQuery {
   std::optional<std::uint32_t> partitions;
   static constexpr std::array kFields{
@@ -90,12 +96,12 @@ struct PopResponse {
   std::string_view queue, partition, partition_id, lease_id, consumer_group;
   std::span<const Message> messages;
   std::uint32_t partitions_claimed;
-  Omitted<bool> conflation, conflation_conflict;
+  Omitted<bool> conflation, conflation_conflict, filtered;
   Omitted<Autopilot> autopilot;
 };
 BOOST_DESCRIBE_STRUCT(PopResponse, (),
                       (success, queue, partition, partition_id, lease_id, consumer_group, messages,
-                       partitions_claimed, conflation, conflation_conflict, autopilot))
+                       partitions_claimed, conflation, conflation_conflict, filtered, autopilot))
 
 // The request fields needed to render the response.
 struct PopEcho {
@@ -106,6 +112,7 @@ struct PopEcho {
   bool commit_on_delivery = false;
   bool autopilot = false;  // the broker chose at least one of batch and partitions
   bool frames = false;     // messages are returned in the binary format
+  bool filtered = false;   // the request has a filter
 };
 
 // Appends a u32 length and then whatever `append_content` appends.
@@ -268,16 +275,19 @@ std::size_t rendered_bytes(const PopEcho& echo, const broker::PopResponse& resul
 void write_pop_metadata(JsonWriter& out, const PopEcho& echo, const broker::PopResponse& result) {
   if (result.conflation) out.name("conflation").boolean(true);
   if (result.conflation_conflict) out.name("conflationConflict").boolean(true);
+  if (result.filtered || echo.filtered) out.name("filtered").boolean(true);
   if (echo.autopilot) {
     out.name("autopilot").open('{').name("partitions").number(result.partitions_max);
     out.name("batch").number(result.batch).close('}');
   }
 }
 
-// Returns 200 with the messages. If there are none, returns 204 unless a conflation flag must be reported.
+// Returns 200 with the messages. If there are none, returns 204 unless conflation or a filter must be
+// reported.
 http::Response render_pop(const PopEcho& echo, const broker::PopResponse& result) {
   const bool empty = message_count(result) == 0;
-  if (empty && !result.conflation && !result.conflation_conflict) return {.status = 204};
+  const bool has_flags = result.conflation || result.conflation_conflict || result.filtered || echo.filtered;
+  if (empty && !has_flags) return {.status = 204};
   if (echo.frames && !empty && fits_frames(result)) {
     std::string metadata;
     JsonWriter out(metadata);
@@ -355,6 +365,21 @@ std::optional<http::Response> check_pop(const Request& request, const PinnedQuer
   return std::nullopt;
 }
 
+// Returns the filter of a pop that has `where`, as it is stored.
+RequestResult<std::string> filter_of(const Request& request, const PinnedQuery& in,
+                                     const machine::PopCommand& command) {
+  if (command.labels)
+    return bad_request("where needs a queue; a pop by label obeys the filters that the group has");
+  if (in.consumer_group.empty()) return bad_request("where needs a consumerGroup");
+  if (in.conflation.value_or(false)) return bad_request("where cannot be used with conflation");
+
+  const auto filter = query::Filter::parse(in.where);
+  if (!filter) return filter.error();
+  if (auto refusal = request.broker().queries().state().require_upgrade_complete("where"))
+    return *std::move(refusal);
+  return filter->json();
+}
+
 // Checks a pop against the caller's grants and the tenant's plan. Returns the rejection, if any.
 std::optional<http::Response> authorize_pop(Request& request, const PinnedQuery& in,
                                             const machine::PopCommand& command) {
@@ -363,7 +388,7 @@ std::optional<http::Response> authorize_pop(Request& request, const PinnedQuery&
   const auto popped = [&](Decision& decision) {
     const Names queue = command.labels ? Names::every() : Names(command.queue);
     decision.require(Action::consume, Resource::queue(queue, command.partition, command.group));
-    if (command.partition && command.conflation.value_or(false))
+    if (command.partition && (command.conflation.value_or(false) || !command.filter.empty()))
       require_registration(decision, request, command.queue, command.group);
   };
   if (auto refusal = request.authorize(popped)) return error_response(*refusal);
@@ -390,6 +415,11 @@ std::optional<http::Response> prepare(Request& request, const PinnedQuery& in, m
   command.group_uuid = request.new_id();
 
   if (auto rejection = check_pop(request, in, command)) return rejection;
+  if (!in.where.empty()) {
+    auto filter = filter_of(request, in, command);
+    if (!filter) return error_response(filter.error());
+    command.filter = *std::move(filter);
+  }
   return authorize_pop(request, in, command);
 }
 
@@ -470,8 +500,9 @@ Task<Reply<PopResponse>> pop(Request& request, const PinnedQuery& in, machine::P
   request.report(without_effect(in, command));
   const bool wait = in.wait && !command.labels;
   const bool autopilot = command.autopilot_batch || command.autopilot_partitions;
-  PopEcho echo{command.queue, command.partition, command.group, command.lease_id, command.commit_on_delivery,
-               autopilot,     in.frames};
+  PopEcho echo{command.queue,    command.partition,          command.group,
+               command.lease_id, command.commit_on_delivery, autopilot,
+               in.frames,        !command.filter.empty()};
   if (in.timeout) request.set_timeout_ms(*in.timeout);
   request.timeout_text = kWriteTimeout;
   broker::PopClient client{request.long_poll(), [&request](UniqueFunction<void()> work) {
@@ -531,7 +562,6 @@ Task<Reply<PopResponse>> pop_discovery(Request& request, Query<DiscoveryQuery> i
 template <auto handler>
 Route pop_route(std::string_view pattern, Permission permission) {
   Route out = route<handler>(Method::get, pattern, permission, kInInput, Cost::bounded);
-  out.unsupported({"query", "where", kFilteredGroups});
   return out.binary({}, "application/x-queen-pop").responds<void>(204, "Nothing is available.");
 }
 

@@ -1,4 +1,5 @@
 // Lists queues and partitions with their message counts.
+#include "api/routes/filter_fields.h"
 #include "api/routes/views.h"
 #include "query/resources.h"
 
@@ -231,15 +232,17 @@ struct QueueDepth {
   bool conflation;
   std::int64_t effective_pending = 0, effective_ready = 0;
   Omitted<std::int64_t> limited{};
+  FilterFields filter{};
   std::vector<PartitionDepth> partitions{};
   static constexpr std::array kFields{
+      field("filter").flatten(),
       field("limited", "Those of `ready` that wait for a limit of the group or a hold, if there are any."),
       field("ready", "Pending and not leased."),
       field("conflation", "The group receives one message per partition, so `effective*` count partitions.")};
 };
 BOOST_DESCRIBE_STRUCT(QueueDepth, (),
                       (queue, group, pending, processing, ready, partitions_pending, partitions_ready,
-                       conflation, effective_pending, effective_ready, limited, partitions))
+                       conflation, effective_pending, effective_ready, limited, filter, partitions))
 
 Task<Reply<QueueDepth>> depth(Request& request, Query<DepthQuery> in) {
   if (!is_utf8(in.group.value_or(""))) co_return query_error_response("group must be UTF-8");
@@ -263,6 +266,7 @@ Task<Reply<QueueDepth>> depth(Request& request, Query<DepthQuery> in) {
     out.partitions_pending += partition.pending > 0 ? 1 : 0;
     out.partitions_ready += partition.ready() > 0 ? 1 : 0;
   }
+  out.filter = FilterFields::of((*found)->filter);
   out.limited = only_if((*found)->limited > 0, (*found)->limited);
   out.effective_pending = out.conflation ? out.partitions_pending : out.pending;
   out.effective_ready = out.conflation ? out.partitions_ready : out.ready;

@@ -7,8 +7,9 @@
 #include "api/page.h"
 #include "api/resources.h"
 #include "base/time_units.h"
-#include "broker/jobs/timer_firing.h"
+#include "broker/jobs/occurrences.h"
 #include "compression/decompress.h"
+#include "machine/model/schedule.h"
 #include "query/read/payload_decryptor.h"
 #include "query/state/timer_reads.h"
 #include "request/topic_placement.h"
@@ -25,7 +26,7 @@ OperationError invalid(std::string_view reason, std::string detail = {}) {
 }
 
 http::Response reject(const OperationError& rejection) {
-  const bool usual_form = rejection.error == ErrorCode::name_too_long || lacks_memory(rejection);
+  const bool usual_form = rejection.error == ErrorCode::name_too_long || is_refusal(rejection);
   return usual_form ? error_response({rejection.error, rejection.detail}) : rejection_response(rejection);
 }
 
@@ -61,6 +62,34 @@ Rejection check_path(const Request& request) {
   return check_lengths(request.tenant, queue, key, {});
 }
 
+// Returns how long from now the timer first fires, or a schedule starts.
+std::int64_t delay_of(const Request& request, const TimerOp& op) {
+  return op.at_us ? *op.at_us - request.context->clock.wall_us() : op.delay_us;
+}
+
+// Reads what makes a timer a schedule, if it has that.
+Rejection read_recurrence(const TimerMessage& message, TimerOp& op) {
+  using store::Recurrence;
+  if (message.time_zone && !message.cron) return invalid("timeZone needs cron");
+  if (message.cron && message.every_ms) return invalid("a schedule has cron or everyMs, not both");
+  if (!message.cron && !message.every_ms) return std::nullopt;
+  if (!op.transaction_id.empty())
+    return invalid("a schedule takes no txn; the id of each message is made from timerKey and its due time");
+
+  op.recurrence =
+      message.cron ? Recurrence{.cron = trim(*message.cron), .zone = trim(message.time_zone.value_or("UTC"))}
+                   : Recurrence{.interval_us = message.every_ms->us};
+  if (!op.recurrence->valid())
+    return invalid(message.cron ? "cron and timeZone must not be blank"
+                                : "everyMs must be from 1000, which is a second, to 140 years");
+
+  // The planner does this again, but would stop all writes while it searched for a time that never comes.
+  const auto times = machine::Schedule::of(*op.recurrence);
+  if (!times) return invalid("timers_bad_schedule", times.error().error);
+  if (!times->first(std::nullopt, 0)) return invalid("timers_bad_schedule", "cron never fires");
+  return std::nullopt;
+}
+
 // Reads the operations of one request.
 class TimerReader {
  public:
@@ -93,13 +122,31 @@ class TimerReader {
   }
 
  private:
-  Rejection take_message(TimerMessage& message, TimerOp& op) {
-    op.delay_us = message.delay_ms.us;
-    op.partition = std::move(message.partition);
-    op.payload = std::move(message.payload.bytes);
-    if (op.delay_us > settings_.timers_horizon_s * kSecondUs)
+  Rejection read_times(const TimerMessage& message, TimerOp& op) const {
+    if (auto rejection = read_recurrence(message, op)) return rejection;
+    if (message.at && message.delay_ms) return invalid("a timer has delayMs or at, not both");
+    if (!op.recurrence && !message.at && !message.delay_ms)
+      return invalid("timers_delay_required", "delayMs is missing");
+    if (!op.recurrence && op.transaction_id.empty()) return invalid("txn must be a non-empty string");
+
+    if (message.at) op.at_us = std::max<std::int64_t>(message.at->us, 0);
+    if (message.delay_ms)
+      op.delay_us = op.recurrence ? std::max<std::int64_t>(message.delay_ms->us, 1) : message.delay_ms->us;
+    if (delay_of(request_, op) > settings_.timers_horizon_s * kSecondUs)
       return OperationError{ErrorCode::timer_horizon_exceeded, "timers_horizon",
                             fmt::format("the delay must be at most {} seconds", settings_.timers_horizon_s)};
+
+    if (!op.at_us && !op.recurrence) return std::nullopt;
+    const auto refusal =
+        request_.broker().queries().state().require_upgrade_complete("a timer with at, everyMs or cron");
+    return refusal ? Rejection(OperationError{refusal->code, {}, refusal->error}) : std::nullopt;
+  }
+
+  Rejection take_message(TimerMessage& message, TimerOp& op) {
+    if (auto rejection = read_times(message, op)) return rejection;
+    op.partition = std::move(message.partition);
+    op.payload = std::move(message.payload.bytes);
+
     // The field must not set op.encrypted, or the broker would decrypt any ciphertext that a client has
     // copied.
     if (message.encrypted.has_value() &&
@@ -179,7 +226,7 @@ Task<Reply<TimerResults>> batch(Request& request) {
   if (timers.ops.empty()) co_return TimerResults{};
   if (auto rejection = request.check_content(timers)) co_return *rejection;
 
-  const TimerUsage usage = usage_of(timers);
+  const TimerUsage usage = usage_of(request, timers);
   const bool schedules = usage.adds.timers > 0, cancels = usage.adds.timers < std::ssize(timers.ops);
   if (cancels && request.http.principal && request.http.principal->push_only)
     co_return json_response(
@@ -231,7 +278,9 @@ struct PendingTimer {
   Omitted<bool> found{};
   std::string_view queue, timer_key, partition;
   Instant deliver_at;
-  std::string_view txn;
+  Omitted<Decimal> every_ms{};
+  Omitted<std::string_view> cron{}, time_zone{};
+  std::string txn;
   Uuid message_id;
   Omitted<Base64> payload{};
   bool payload_zstd = false, encrypted;
@@ -249,24 +298,33 @@ struct PendingTimer {
       field("updated_at", "When it was last scheduled.")};
 };
 BOOST_DESCRIBE_STRUCT(PendingTimer, (),
-                      (found, queue, timer_key, partition, deliver_at, txn, message_id, payload, payload_zstd,
-                       encrypted, producer_sub, attempts, last_error, claimed, created_at, updated_at, binary,
-                       content))
+                      (found, queue, timer_key, partition, deliver_at, every_ms, cron, time_zone, txn,
+                       message_id, payload, payload_zstd, encrypted, producer_sub, attempts, last_error,
+                       claimed, created_at, updated_at, binary, content))
 
 PendingTimer pending_timer(std::string_view queue, const query::TimerView& timer) {
   const store::TimerRow& row = timer.row;
-  return {.queue = queue,
-          .timer_key = timer.key,
-          .partition = row.partition,
-          .deliver_at = row.deliver_at,
-          .txn = row.transaction_id,
-          .message_id = row.message_id,
-          .encrypted = row.encrypted,
-          .producer_sub = row.producer_sub,
-          .attempts = row.attempts,
-          .last_error = row.last_error,
-          .created_at = row.created,
-          .updated_at = row.updated};
+  PendingTimer out{.queue = queue,
+                   .timer_key = timer.key,
+                   .partition = row.partition,
+                   .deliver_at = row.deliver_at,
+                   .txn = machine::next_transaction_id(timer.key, row),
+                   .message_id = row.message_id,
+                   .encrypted = row.encrypted,
+                   .producer_sub = row.producer_sub,
+                   .attempts = row.attempts,
+                   .last_error = row.last_error,
+                   .created_at = row.created,
+                   .updated_at = row.updated};
+  if (!row.recurrence) return out;
+
+  if (row.recurrence->cron.empty()) {
+    out.every_ms = Decimal(static_cast<double>(row.recurrence->interval_us) / kMsUs);
+  } else {
+    out.cron = row.recurrence->cron;
+    out.time_zone = row.recurrence->zone;
+  }
+  return out;
 }
 
 struct NoTimer {
@@ -409,12 +467,13 @@ Rejection read_timers(Request& request, const Operations<TimerOperation>& operat
   return std::nullopt;
 }
 
-TimerUsage usage_of(const machine::TimersCommand& command) {
+TimerUsage usage_of(const Request& request, const machine::TimersCommand& command) {
   TimerUsage usage;
   for (const TimerOp& op : command.ops) {
     if (op.kind != TimerOp::Kind::schedule) continue;
     ++usage.adds.timers;
-    usage.delay_us_max = std::max(usage.delay_us_max, op.delay_us);
+    // A schedule fires beyond any horizon.
+    usage.delay_us_max = std::max(usage.delay_us_max, op.recurrence ? INT64_MAX : delay_of(request, op));
   }
   return usage;
 }
@@ -447,6 +506,7 @@ TimerResult result_of(const TimerOp& op, const machine::TimerOpOutcome& outcome)
     out.message_id = outcome.message_id;
     out.deliver_at = outcome.deliver_at;
   }
+  if (!outcome.next.empty()) out.next.emplace(outcome.next.begin(), outcome.next.end());
   return out;
 }
 
@@ -461,7 +521,8 @@ std::vector<Route> routes() {
           .body<BatchBody<TimerOperation>>()
           .checks_quotas()
           .describe("timers", "Schedule, reschedule and cancel timers, all or nothing",
-                    "A timer pushes its message when it is due. Both schedule and reschedule replace a "
+                    "A timer pushes its message when it is due, and a schedule each time. Both schedule and "
+                    "reschedule replace a "
                     "pending timer with the same key. After a 503 the call may still take effect.")
           .example(R"([{"op":"schedule","queue":"reminders","timerKey":"cart-81","delayMs":60000,)"
                    R"("txn":"remind-81","payload":"eyJjYXJ0Ijo4MX0="}])",

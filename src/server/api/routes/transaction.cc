@@ -268,7 +268,7 @@ class TransactionReader {
     const Rejection fault = timer_routes::read_timers(request_, in.timers, out_.command.timers);
     if (!fault) return std::nullopt;
     const std::string& text = fault->detail.empty() ? fault->reason : fault->detail;
-    if (timer_routes::lacks_memory(*fault)) return error_response({fault->error, text});
+    if (timer_routes::is_refusal(*fault)) return error_response({fault->error, text});
     if (fault->reason == "timers_server_owned_field") return malformed(text, fault->reason);
     if (fault->error == ErrorCode::timers_bad_request && fault->reason != "timers_encrypted_conflict")
       return malformed("timers: " + text);
@@ -479,7 +479,7 @@ Task<Reply<TransactionCommitted, TransactionRolledBack>> commit(Request& request
   if (auto rejection = request.check_content(transaction.push.items, transaction.command))
     co_return *rejection;
 
-  const timer_routes::TimerUsage usage = timer_routes::usage_of(transaction.command.timers);
+  const timer_routes::TimerUsage usage = timer_routes::usage_of(request, transaction.command.timers);
   const auto scheduled = static_cast<std::size_t>(usage.adds.timers);
   auto timers_charge = scheduled > 0 ? request.context->limiter.timers_in_transaction(
                                            request.tenant, usage.adds, usage.delay_us_max)

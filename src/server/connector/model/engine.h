@@ -83,6 +83,8 @@ class Engine {
   virtual RequestResult<ParsedDocument> parse(std::string_view name, const JsonValue& body) const = 0;
   // Reads a Document::json, and skips unknown fields. Errors: corrupt.
   virtual Result<Document> decode(std::string_view name, std::string_view json) const = 0;
+  // Returns whether a request with ParsedDocument::keeps_secret leaves out a part that `stored` has.
+  virtual bool lacks_secret_of(const Document& /*sent*/, const Document& /*stored*/) const { return true; }
   // Returns the secret to store for a request with ParsedDocument::keeps_secret.
   virtual std::string complete_secret(std::string_view /*sent*/, std::string stored) const { return stored; }
   // Returns the document to store for a request with ParsedDocument::keeps_settings. `stored` may be null.

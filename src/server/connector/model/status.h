@@ -25,8 +25,9 @@ enum class Code : std::uint8_t {
   refused,   // by a limit of the queue, the tenant or the node
   broker,    // a command has failed, or another node has taken over
   restored,  // see origin.h
+  setting,   // of the queue or the group, with which the connector cannot work
 };
-BOOST_DESCRIBE_ENUM(Code, connection, unseal, refused, broker, restored)
+BOOST_DESCRIBE_ENUM(Code, connection, unseal, refused, broker, restored, setting)
 
 // An enumerator of any described enum, as clients see it. Those of two enums are equal if their names are.
 class EnumName {

@@ -69,10 +69,12 @@ RequestResult<StoredConnector> require_authorized(const Editor& editor, std::str
 
 RequestResult<std::string> complete_secret(const Editor& editor, const ParsedDocument& wanted,
                                            const std::optional<StoredConnector>& stored) {
-  if (!wanted.keeps_secret || !stored || stored->sealed_secret.empty()) return wanted.secret;
+  const Engine& engine = editor.engines.of(wanted.document);
+  if (!wanted.keeps_secret) return wanted.secret;
+  if (!stored || stored->sealed_secret.empty() || !engine.lacks_secret_of(wanted.document, stored->document))
+    return engine.complete_secret(wanted.secret, "");
 
   // Whoever may change a connector must not be able to make it send its secret to a server of their own.
-  const Engine& engine = editor.engines.of(wanted.document);
   if (stored->document.engine != wanted.document.engine ||
       stored->document.secret_scope != wanted.document.secret_scope)
     return RequestError{ErrorCode::invalid_connector,

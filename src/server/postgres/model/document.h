@@ -119,7 +119,8 @@ struct SinkSettings {
   TableName progress_table{.schema = "queen", .name = "sink_progress"};
   bool create_progress_table = true;
   MetadataColumns metadata = {};
-  bool sweep = true;  // in `cdc`: a marker deletes the rows that the source no longer has
+  bool sweep = true;        // in `cdc`: a marker deletes the rows that the source no longer has
+  std::string filter = {};  // `where`, as query::Filter::json() returns it
 };
 
 struct Document {

@@ -473,6 +473,13 @@ RequestResult<SinkSettings> sink_from_json(std::string_view name, const Connecto
   auto metadata = metadata_from_json(json.metadata.value_or(ConnectorMetadata()));
   if (!metadata) return std::move(metadata).error();
 
+  auto filter = connector::filter_of(json.where);
+  if (!filter) return std::move(filter).error();
+  if (json.where && json.mode == SinkMode::cdc)
+    return invalid_document(
+        "sink.where cannot be used in the mode cdc, where a row that stops matching would stay; give the "
+        "source's table a where");
+
   SinkSettings out{.queue = json.queue,
                    .table = *std::move(table),
                    .mode = json.mode,
@@ -488,7 +495,8 @@ RequestResult<SinkSettings> sink_from_json(std::string_view name, const Connecto
                    .progress_table = *std::move(progress_table),
                    .create_progress_table = json.create_progress_table,
                    .metadata = *std::move(metadata),
-                   .sweep = json.sweep.value_or(false)};
+                   .sweep = json.sweep.value_or(false),
+                   .filter = *std::move(filter)};
   if (auto fault = check_sink_settings(out)) return *std::move(fault);
   return out;
 }
@@ -505,6 +513,7 @@ ConnectorSink sink_to_json(const SinkSettings& sink, DocumentForm form) {
       .max_attempts = sink.max_attempts,
       .progress_table = table_name_text(sink.progress_table),
       .create_progress_table = sink.create_progress_table};
+  if (!sink.filter.empty()) out.where = connector::Where{sink.filter};
   if (sink.mode == SinkMode::sql) {
     out.statement = sink.statement;
     out.params = sink.params;
@@ -609,6 +618,7 @@ std::optional<std::string_view> find_new_setting(const Document& document) {
   if (json.connection.allow_weak_password) return "connection.allowWeakPassword";
   if (json.connection.channel_binding) return "connection.channelBinding";
   if (json.sink && json.sink->sweep) return "sink.sweep";
+  if (json.sink && json.sink->where) return "sink.where";
   if (!json.source) return std::nullopt;
 
   if (json.source->repair) return "source.repair";

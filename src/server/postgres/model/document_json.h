@@ -9,6 +9,7 @@
 
 #include "base/result.h"
 #include "connector/model/document.h"
+#include "connector/model/where.h"
 #include "machine/model/topic.h"
 #include "postgres/model/document.h"
 #include "wire/json.h"
@@ -177,6 +178,8 @@ struct ConnectorSink {
       wire::field("mode").required(),
       wire::field("consumer_group", "By default pg-<name>.").non_empty(),
       wire::field("subscription_mode", "Where a new consumer group starts."),
+      wire::field("where",
+                  "Writes only the messages that match: a text or a list of conditions. Not in cdc."),
       wire::field("key", "For upsert and cdc: the columns that find a row. By default the primary key."),
       wire::field("statement", "For the mode sql: what is run for each message.").range(1, 65'536),
       wire::field("params", "For the mode sql: the parts of a message that are bound to $1, $2 and so on.")
@@ -208,11 +211,12 @@ struct ConnectorSink {
   bool create_progress_table = SinkSettings().create_progress_table;
   wire::Omitted<ConnectorMetadata> metadata{};
   wire::Omitted<bool> sweep{};
+  wire::Omitted<connector::Where> where{};
 };
 BOOST_DESCRIBE_STRUCT(ConnectorSink, (),
                       (queue, table, mode, consumer_group, subscription_mode, key, statement, params, batch,
                        workers, lease_seconds, max_attempts, progress_table, create_progress_table, metadata,
-                       sweep))
+                       sweep, where))
 
 enum class ConnectorKind : std::uint8_t { source, sink };
 BOOST_DESCRIBE_ENUM(ConnectorKind, source, sink)

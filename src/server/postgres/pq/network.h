@@ -31,15 +31,11 @@ using connector::Reach;
 struct NetworkSettings {
   // QUEEN_CONNECTORS_ROW_MAX_BYTES: the largest row or message that a server may send.
   std::size_t row_bytes_max = 16 << 20;
-  // QUEEN_CONNECTORS_HOSTS. Each entry passes is_host_pattern(). Empty = tenants reach nothing.
+  // QUEEN_CONNECTORS_HOSTS. See connector/model/host_patterns.h. Empty = tenants reach nothing.
   std::vector<std::string> tenant_hosts = {};
   // The authorities for `verify-full` without `sslRootCert`. Empty = those of the system.
   std::string ca_file = {};
 };
-
-// A pattern is a name, an address, `*.` before a domain, or `*`. It may end in `:port`, and an IPv6 address
-// is then in brackets. Without a port it matches every port.
-bool is_host_pattern(std::string_view pattern);
 
 // Returns why a connector may not use this host, or nothing if it may. It also refuses what is neither a name
 // nor an address, such as a socket's path or a list. It resolves nothing: Connection::open() checks the

@@ -116,6 +116,16 @@ class DatabaseEngine final : public connector::Engine {
   std::optional<RequestError> check_replaces(broker::Broker& broker, const std::string& tenant,
                                              const connector::Document& wanted,
                                              const Stored& stored) const override {
+    // The sink would report the messages that the filter has passed as missed.
+    const auto is_filtered = [](const connector::Document& document) {
+      const auto* sink = std::get_if<SinkSettings>(&settings_of(document).settings);
+      return sink != nullptr && !sink->filter.empty();
+    };
+    if (is_filtered(stored.document) && !is_filtered(wanted))
+      return RequestError{
+          ErrorCode::conflict,
+          "sink.where cannot be removed; to write every message, set it to `partition exists`"};
+
     return check_keeps_slot(broker, tenant, settings_of(wanted), stored);
   }
 

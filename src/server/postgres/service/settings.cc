@@ -1,6 +1,7 @@
 #include "postgres/service/settings.h"
 
 #include "config/reader.h"
+#include "connector/model/host_patterns.h"
 
 namespace queen::postgres {
 
@@ -13,11 +14,7 @@ NetworkSettings read_settings(config::Reader& in) {
       in.text("QUEEN_CONNECTORS_HOSTS",
               "The database hosts that a tenant's key or token may give a connector, separated by commas: a "
               "name, an address, *.domain or *, each with an optional :port. If unset, they may give none.");
-  out.tenant_hosts = config::list_items(hosts.value);
-  for (const std::string& pattern : out.tenant_hosts)
-    if (!is_host_pattern(pattern))
-      in.reject(hosts, "has {}, which is not a name, an address, *.domain or *, with an optional :port",
-                pattern);
+  out.tenant_hosts = connector::read_host_patterns(in, hosts);
 
   out.ca_file = in.other("SSL_CERT_FILE");
   return out;

@@ -323,6 +323,13 @@ class BatchWriter {
 
   bool admit(const Item& item, Progress& progress) const {
     const SinkMessage& message = item.message;
+    // What the filter has passed counts as written, or each match would be a range of its own in `applied`.
+    if (!settings_.filter.empty() && !item.leased->redriven) {
+      const std::int64_t first =
+          std::max({progress.last_offset + 1, progress.written_end(), item.leased->last_sought + 1});
+      if (first < item.offset()) progress.applied.append(static_cast<std::uint64_t>(first), message.offset);
+    }
+
     if (!item.leased->undated) progress.see(message.offset, message.created_us);
 
     // An event that was passed over stays unwritten, because it would replace a newer row.
@@ -356,12 +363,14 @@ class BatchWriter {
 
   // Returns how many offsets before the message will not be delivered, although the progress row has no
   // record of them. The log no longer has them, or a seek has passed them.
-  static std::uint64_t missed_before(const Item& item, const Progress& progress) {
+  // With a filter only a seek shows, because a removed message may not have matched.
+  std::uint64_t missed_before(const Item& item, const Progress& progress) const {
     const LeasedPartition& leased = *item.leased;
     if (leased.redriven || (progress.last_offset < 0 && !leased.owed_from_start)) return 0;
 
     const std::int64_t last_removed = std::min(item.offset(), leased.log_start) - 1;
-    const std::int64_t last_passed = std::max(last_removed, leased.committed);
+    const std::int64_t last_passed =
+        settings_.filter.empty() ? std::max(last_removed, leased.committed) : leased.last_sought;
     return static_cast<std::uint64_t>(std::max<std::int64_t>(last_passed - progress.last_offset, 0));
   }
 

@@ -16,8 +16,10 @@ struct LeasedPartition {
   std::span<const query::Message> messages;  // not empty; ascending
   std::int64_t log_start = 0;                // the first offset that the partition retains
   std::int64_t committed = -1;               // the last offset that the group has settled
-  bool owed_from_start = false;              // the group subscribed before the partition was created
-  bool follows_ack = false;  // the sink has acked the message before these, and no seek has passed it
+  std::int64_t last_sought =
+      -1;  // the group has acked or filtered out the offsets above this, up to `committed`
+  bool owed_from_start = false;  // the group subscribed before the partition was created
+  bool follows_ack = false;      // the sink has acked the message before these, and no seek has passed it
   bool redriven = false;
   // The messages may be copies from dead letters, whose time is that of their failure.
   bool undated = false;

@@ -42,6 +42,12 @@ void OffsetSet::add(std::uint64_t offset) {
   }
 }
 
+void OffsetSet::append(std::uint64_t first, std::uint64_t end) {
+  INVARIANT(first < end && last() < first, "offsets {} to {} are not above the set", first, end);
+  add(first);
+  ranges_.back().end = end;
+}
+
 void OffsetSet::remove(std::uint64_t offset) {
   auto range = std::ranges::upper_bound(ranges_, offset, {}, &Range::end);
   if (range == ranges_.end() || range->first > offset) return;

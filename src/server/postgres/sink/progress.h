@@ -14,6 +14,8 @@ class OffsetSet {
  public:
   bool contains(std::uint64_t offset) const;
   void add(std::uint64_t offset);
+  // Adds the offsets from `first` to just before `end`, which must be above all others.
+  void append(std::uint64_t first, std::uint64_t end);
   void remove(std::uint64_t offset);
   // Removes `offset` and all above it.
   void cut(std::uint64_t offset);

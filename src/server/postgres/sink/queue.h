@@ -1,12 +1,12 @@
 // A sink's side of the broker: pops, acks and leases of its consumer group.
 #pragma once
 
-#include <map>
 #include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
+#include "connector/model/group_consumer.h"
 #include "postgres/sink/batch.h"
 
 namespace queen::postgres {
@@ -21,13 +21,12 @@ struct SinkLease {
 // Shared by the workers of a run, on its executor. Arguments are borrowed until a task ends.
 class SinkQueue {
  public:
-  explicit SinkQueue(SinkShared& shared)
-      : context_(shared.context), settings_(shared.settings), state_(shared.state) {}
+  explicit SinkQueue(SinkShared& shared);
 
   // Releases the leases that earlier runs have left. Call it before the first pop.
   Task<Done> release_abandoned();
   // Renews the leases from pop() until the run stops.
-  Task<void> renew_leases();
+  Task<void> renew_leases() { return consumer_.renew_leases(); }
 
   // Leases a batch, which may be empty. Pass the result to finish().
   Task<ConnectorResult<SinkLease>> pop(bool wait);
@@ -51,11 +50,9 @@ class SinkQueue {
   Task<Done> seek(std::span<const Seek> seeks);
 
   // Returns the group's cursor, unless the partition or the group is gone.
-  std::optional<store::CursorRow> cursor(Pid pid) const;
+  std::optional<store::CursorRow> cursor(Pid pid) const { return consumer_.cursor(pid); }
 
  private:
-  const store::Group* find_group(const store::TypedView& view) const;
-  Task<Done> admit(const request::RequestSummary& summary);
   Task<ConnectorResult<SinkLease>> submit_pop(machine::PopCommand body, bool wait);
   std::vector<LeasedPartition> describe(const SinkLease& lease) const;
   Task<ConnectorResult<machine::AckOutcome>> submit_ack(std::vector<machine::AckItem> items,
@@ -65,7 +62,7 @@ class SinkQueue {
   Context& context_;
   const SinkSettings& settings_;
   SinkState& state_;
-  std::map<Uuid, std::int64_t> renewed_at_;  // the monotonic time, for each lease that a worker is writing
+  connector::GroupConsumer consumer_;
 };
 
 // Writes a lease's messages and acks them. The caller has the session's turn.

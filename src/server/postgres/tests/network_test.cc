@@ -7,6 +7,7 @@
 #include <fstream>
 #include <future>
 
+#include "connector/model/host_patterns.h"
 #include "connector/service/event_loop.h"
 
 namespace queen::postgres::network_test {
@@ -56,9 +57,9 @@ TEST(Egress, ATenantReachesOnlyWhatIsListed) {
 
 TEST(Egress, APatternIsAHostWithAnOptionalPort) {
   for (const char* pattern : {"*", "*:5432", "a", "10.0.0.1:1", "::1", "[::1]", "[::1]:5432", "*.a.b"})
-    EXPECT_TRUE(is_host_pattern(pattern)) << pattern;
+    EXPECT_TRUE(connector::is_host_pattern(pattern)) << pattern;
   for (const char* pattern : {"", "*a", "*.", "a.*", "a:", "a:0", "a:65536", "[a]", "10.0.0.0/8", "*.::1:5"})
-    EXPECT_FALSE(is_host_pattern(pattern)) << pattern;
+    EXPECT_FALSE(connector::is_host_pattern(pattern)) << pattern;
 }
 
 TEST(Quoting, DoublesTheQuote) {

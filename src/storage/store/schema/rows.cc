@@ -86,7 +86,7 @@ void row_layout(auto& io, Is<StagedRow> auto& row) {
 }
 
 void row_layout(auto& io, Is<GroupRow> auto& row) {
-  versioned_fields(io, row, {11});
+  versioned_fields(io, row, {11, 12});
 }
 
 void row_layout(auto& io, Is<SequenceRow> auto& row) {
@@ -108,6 +108,7 @@ void row_layout(auto& io, Is<CursorRow> auto& row) {
   if (version >= 5) io(row.released, row.batch_start, row.retry_at, row.set_to_start, row.expiries);
   if (version >= 6) io(row.failure, row.redrive);
   if (version >= 7) io(row.rate_empty_at);
+  if (version >= 8) io(present(row.matches));
   io.require(version == row.version());
 }
 
@@ -229,14 +230,14 @@ void flagged_layout(auto& io, Is<PartitionRow> auto& row, int flags) {
 // The flags of an encoded timer row mark the fields that differ from their defaults. kTimerUuid means that
 // the transaction id is stored as a binary UUID.
 constexpr int kTimerNamed = 1, kTimerVisible = 2, kTimerRaw = 4, kTimerEncrypted = 8;
-constexpr int kTimerFailed = 16, kTimerSubject = 32, kTimerUuid = 64;
+constexpr int kTimerFailed = 16, kTimerSubject = 32, kTimerUuid = 64, kTimerRecurs = 128;
 constexpr std::string_view kDefaultPartitionName = "Default";
 
 int flags_of(const TimerRow& row) {
   return (row.partition != kDefaultPartitionName ? kTimerNamed : 0) | (row.visible_at ? kTimerVisible : 0) |
          (row.raw ? kTimerRaw : 0) | (row.encrypted ? kTimerEncrypted : 0) |
          (row.attempts != 0 || row.last_error ? kTimerFailed : 0) | (row.producer_sub ? kTimerSubject : 0) |
-         (canonical_uuid(row.transaction_id) ? kTimerUuid : 0);
+         (canonical_uuid(row.transaction_id) ? kTimerUuid : 0) | (row.recurrence ? kTimerRecurs : 0);
 }
 
 void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
@@ -258,6 +259,12 @@ void flagged_layout(auto& io, Is<TimerRow> auto& row, int flags) {
     if (size_plus_one != 0) io.raw(present(row.last_error), size_plus_one - 1);
   }
   if (flags & kTimerSubject) as_text(io, present(row.producer_sub));
+  if (flags & kTimerRecurs) {
+    auto& recurrence = present(row.recurrence);
+    as_varint(io, recurrence.interval_us);
+    as_text(io, recurrence.cron);
+    as_text(io, recurrence.zone);
+  }
 
   as_text(io, row.payload);
 }
@@ -472,6 +479,7 @@ std::optional<LeaseId> LeaseId::parse(std::string_view text) {
 }
 
 std::uint8_t CursorRow::version() const {
+  if (matches) return 8;
   if (rate_empty_at != 0) return 7;
   if (failure || redrive) return 6;
   if (retry_at || expiries || set_to_start) return 5;

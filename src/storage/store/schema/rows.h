@@ -13,6 +13,7 @@
 #include "base/hash.h"
 #include "base/ids.h"
 #include "base/result.h"
+#include "store/schema/matches.h"
 #include "wire/fields.h"
 
 namespace queen::store {
@@ -234,13 +235,20 @@ struct GroupRow {
   // The position of the group's registration among the changes of the log entry `reg_index`.
   std::uint32_t reg_effect = 0;
   GroupKind kind = GroupKind::queen;  // which protocol registered the group; added in row version 2
+  // The conditions that a message must meet to be delivered, as JSON; empty = none. Added in row version 3.
+  std::string filter = {};
 
+  // Identifies the filter in the result of a scan. A counter would not, as a group can be created again.
+  std::uint64_t filter_hash() const { return xxh3_64(filter); }
   bool operator==(const GroupRow&) const = default;
-  std::uint8_t version() const { return kind == GroupKind::queen ? 1 : 2; }
+  std::uint8_t version() const {
+    if (!filter.empty()) return 3;
+    return kind == GroupKind::queen ? 1 : 2;
+  }
 };
 BOOST_DESCRIBE_STRUCT(GroupRow, (),
                       (uuid, partition_name, namespace_name, task, mode, subscription_ts, conflation, seeded,
-                       registered_at, reg_index, reg_effect, kind))
+                       registered_at, reg_index, reg_effect, kind, filter))
 
 // A partition with its tenant, queue and partition names, as a checkpoint stores it. In memory it is a
 // Partition (store/schema/typed_rows.h).
@@ -358,6 +366,9 @@ struct CursorRow {
   // When the token bucket of the partition's rate limit was empty (RateBucket::empty_at). Only a pop that
   // claims messages changes it. Added in row version 7.
   std::int64_t rate_empty_at = 0;
+  // In a filtered group: which messages of the lease were delivered or, without a lease, that the next
+  // message matches. Added in row version 8.
+  std::optional<Matches> matches = {};
 
   // Returns whether the cursor's lease and retry state refer to redelivered dead letters instead of unread
   // messages.
@@ -371,13 +382,14 @@ struct CursorRow {
   bool operator==(const CursorRow&) const = default;
   // Returns the lowest format version that can represent the row.
   std::uint8_t version() const;
+  bool valid() const { return !matches || matches->valid(); }
   void append_to(Bytes& out) const;
 };
 BOOST_DESCRIBE_STRUCT(CursorRow, (),
                       (committed, batch_end, worker, lease_expires, lease_acquired, batch_retry_count,
                        attempt_offset, attempt_count, total_consumed, lease_conflated, delivered, created_at,
                        metadata, released, batch_start, retry_at, expiries, set_to_start, failure, redrive,
-                       rate_empty_at))
+                       rate_empty_at, matches))
 
 // The stored metadata of one append: the messages that one push added to one partition. The row's key, in the
 // table `txns`, has the first offset.
@@ -513,6 +525,20 @@ struct KvRow {
 };
 BOOST_DESCRIBE_STRUCT(KvRow, (), (value, version, expires_at, created, updated))
 
+// When a schedule, which is a timer that sets itself again, fires: at an interval or by a cron expression.
+struct Recurrence {
+  static constexpr std::int64_t kIntervalUsMin = 1'000'000, kIntervalUsMax = std::int64_t{1} << 52;
+  std::int64_t interval_us = 0;  // 0 with `cron`
+  std::string cron = {}, zone = {};
+
+  bool valid() const {
+    return cron.empty() ? interval_us >= kIntervalUsMin && interval_us <= kIntervalUsMax && zone.empty()
+                        : interval_us == 0 && !zone.empty();
+  }
+  auto operator<=>(const Recurrence&) const = default;
+};
+BOOST_DESCRIBE_STRUCT(Recurrence, (), (interval_us, cron, zone))
+
 struct TimerRow {
   static constexpr std::string_view kRowName = "timer";
   std::string partition;
@@ -530,13 +556,17 @@ struct TimerRow {
   // When the timer was last scheduled. If a request to erase a partition's data is repeated after a restore
   // from backup, this time decides whether the timer's payload is old enough to be erased.
   std::int64_t updated = 0;
+  // Set for a schedule. `deliver_at` and `message_id` are then those of its next occurrence, and
+  // `transaction_id` is empty.
+  std::optional<Recurrence> recurrence = {};
 
+  bool valid() const { return !recurrence || recurrence->valid(); }
   std::int64_t due() const { return visible_at && *visible_at > deliver_at ? *visible_at : deliver_at; }
   bool operator==(const TimerRow&) const = default;
 };
 BOOST_DESCRIBE_STRUCT(TimerRow, (),
                       (partition, deliver_at, visible_at, payload, raw, encrypted, transaction_id, message_id,
-                       attempts, last_error, producer_sub, created, updated))
+                       attempts, last_error, producer_sub, created, updated, recurrence))
 
 struct StreamsQueryRow {
   static constexpr std::string_view kRowName = "streams query";

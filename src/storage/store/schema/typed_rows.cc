@@ -49,12 +49,12 @@ Partition partition_from(const PartitionRow& row, QueueId queue) {
 }
 
 bool is_idle(const CursorRow& cursor) {
-  static_assert(wire::detail::kFieldCount<CursorRow> == 21, "a new field belongs here or in CursorSlot");
+  static_assert(wire::detail::kFieldCount<CursorRow> == 22, "a new field belongs here or in CursorSlot");
   return !cursor.worker && !cursor.batch_start && !cursor.batch_end && !cursor.lease_expires &&
          !cursor.lease_acquired && !cursor.lease_conflated && cursor.delivered.empty() &&
          cursor.batch_retry_count == 0 && !cursor.attempt_offset && cursor.attempt_count == 0 &&
          !cursor.retry_at && !cursor.expiries && cursor.metadata.empty() && !cursor.set_to_start &&
-         !cursor.failure && !cursor.redrive;
+         !cursor.failure && !cursor.redrive && !cursor.matches;
 }
 
 // The constants below approximate the sizes of the structs in typed_state.h. They are not sizeof(), because
@@ -65,13 +65,14 @@ std::int64_t charged_bytes(const Queue& queue) {
 }
 
 std::int64_t charged_bytes(const Group& group) {
-  return 448 + std::ssize(group.name);
+  return 448 + std::ssize(group.name) + (group.row ? std::ssize(group.row->filter) : 0);
 }
 
 std::int64_t charged_bytes(const CursorRow& cursor) {
   if (is_idle(cursor)) return 96;
   return 520 + std::ssize(cursor.metadata) + 16 * std::ssize(cursor.delivered) +
-         (cursor.failure ? std::ssize(cursor.failure->error) : 0);
+         (cursor.failure ? std::ssize(cursor.failure->error) : 0) +
+         (cursor.matches ? std::ssize(cursor.matches->bits) : 0);
 }
 
 std::int64_t charged_bytes(const AppendView& append) {

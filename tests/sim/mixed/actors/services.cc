@@ -110,6 +110,8 @@ constexpr Actor kServiceClients[] = {
     {"use-key", 2, use_key, Theme::services},
     {"administer", 2, administer, Theme::services},
     {"exhaust-quota", 2, exhaust_quota, Theme::services},
+    {"use-filter", 0, use_filter, Theme::delivery},
+    {"use-schedule", 0, use_schedule, Theme::delivery},
 };
 
 }  // namespace

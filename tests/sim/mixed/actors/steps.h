@@ -21,6 +21,10 @@ std::span<const Actor> configurers();
 std::span<const Actor> service_clients();
 std::span<const Actor> outages();
 
+// These two use queues of their own, which the model does not know.
+Task<void> use_filter(Turn turn);
+Task<void> use_schedule(Turn turn);
+
 // Submits a command that can do what `request` says.
 template <class Body>
 Task<std::optional<CallResult<typename Body::Outcome>>> order(Turn turn, Request request, Body body) {

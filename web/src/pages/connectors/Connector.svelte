@@ -13,7 +13,7 @@
   import Controls from './Controls.svelte';
   import Sink from './Sink.svelte';
   import Source from './Source.svelte';
-  import { databaseOf, phaseOf } from './status';
+  import { filterOf, peerOf, phaseOf } from './status';
 
   let { name }: { name: string } = $props();
 
@@ -22,7 +22,11 @@
 
 <Page
   title={name}
-  subtitle={polled.data ? `A PostgreSQL ${polled.data.kind}` : undefined}
+  subtitle={polled.data?.endpoint
+    ? 'An HTTP delivery'
+    : polled.data
+      ? `A PostgreSQL ${polled.data.kind}`
+      : undefined}
   parent={{ title: 'Connectors', href: href('connectors') }}
 >
   {#snippet actions()}
@@ -31,7 +35,7 @@
   <Loaded from={polled}>
     {#snippet children(connector)}
       {#if connector}
-        {const { status, connection, source, sink, state } = $derived(connector)}
+        {const { status, connection, endpoint, source, sink, state } = $derived(connector)}
         {#if status.error}<Alert><strong>{status.error.code}:</strong> {status.error.message}</Alert>{/if}
         {#each status.alarms as alarm}
           <Alert><strong>Alarm {alarm.code}, {time(alarm.at)}:</strong> {alarm.message}</Alert>
@@ -42,9 +46,12 @@
         <Card title="Details">
           <Facts
             facts={{
-              Database: databaseOf(connector),
-              User: connection.user,
-              TLS: connection.sslMode,
+              [endpoint ? 'Endpoint' : 'Database']: peerOf(connector),
+              User: connection?.user,
+              TLS: connection?.sslMode,
+              'Signing secrets': endpoint && String(endpoint.secretsSet),
+              Headers: endpoint?.headerNames.join(', ') || undefined,
+              Where: filterOf(connector),
               Slot: source?.slot,
               Publication: source?.publication,
               Position: status.pointerLsn,

@@ -9,13 +9,13 @@
   import Loaded from '../../ui/Loaded.svelte';
   import Page from '../../ui/Page.svelte';
   import Table, { type Column } from '../../ui/Table.svelte';
-  import { databaseOf, phaseOf } from './status';
+  import { peerOf, phaseOf } from './status';
 
   const DATABASE_URL = 'postgres://queen@db/shop';
   const COLUMNS: Column<Connector>[] = [
     { title: 'Connector', sortBy: ({ name }) => name },
     { title: 'Kind', sortBy: ({ kind }) => kind },
-    { title: 'Database', sortBy: databaseOf },
+    { title: 'Connects to', sortBy: peerOf },
     { title: 'Phase', sortBy: (connector) => phaseOf(connector).text },
     { title: 'Slot lag', numeric: true, sortBy: ({ status }) => status.slotLagBytes ?? undefined },
     { title: 'Messages', numeric: true, sortBy: ({ status }) => status.messages },
@@ -27,7 +27,7 @@
 
 <Page
   title="Connectors"
-  subtitle="A source reads from PostgreSQL into queues, and a sink writes a queue to it."
+  subtitle="A source reads from PostgreSQL into queues, and a sink writes a queue to it or to an HTTP endpoint."
 >
   <Loaded from={connectors}>
     {#snippet children(rows)}
@@ -42,7 +42,7 @@
               {const { slotLagBytes, messages, error, alarms } = $derived(connector.status)}
               <td><a href={href('connectors', { connector: connector.name })}>{connector.name}</a></td>
               <td>{connector.kind}</td>
-              <td>{databaseOf(connector)}</td>
+              <td>{peerOf(connector)}</td>
               <td>
                 <Badge {...phaseOf(connector)} />
                 {#if alarms.length}<Badge tone="bad" text={plural(alarms.length, 'alarm')} />{/if}
@@ -55,7 +55,7 @@
         </Card>
       {:else}
         <Card title="No connectors to show">
-          <p>Each of these commands first checks the database, and prints the SQL for whatever it lacks.</p>
+          <p>Each of these commands first checks the database or the endpoint, and says what it lacks.</p>
           <Code
             label="Push the rows of a table, and then every change"
             text="queenctl connector source shop {DATABASE_URL} --table customers --hash 16"
@@ -67,6 +67,10 @@
           <Code
             label="Write a queue to a table"
             text="queenctl connector sink archive {DATABASE_URL} --queue payments --table payments"
+          />
+          <Code
+            label="POST each message to an endpoint"
+            text="queenctl connector http paid https://example.com/hook --queue orders --secret-file hook.secret"
           />
         </Card>
       {/if}

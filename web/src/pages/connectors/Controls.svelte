@@ -64,7 +64,7 @@
     </Action>
   {:else}
     <Action label="Enable" title="Enable {name}?" kind="solid" run={() => setEnabled(true)}>
-      <p>It connects to the database and continues from its position.</p>
+      <p>It connects and continues from its position.</p>
       {#if isRestored(connector)}
         <p>This broker was restored. Go on only if the original is stopped for good.</p>
       {/if}

@@ -7,16 +7,24 @@
   let { sink, status }: { sink: NonNullable<Connector['sink']>; status: ConnectorStatus } = $props();
 
   const { queue, consumerGroup: group } = $derived(sink);
+  const ofEndpoint = $derived([
+    { label: 'Requests', value: count(status.requests) },
+    { label: 'Failed requests', value: count(status.failedRequests) },
+  ]);
 </script>
 
 <Stats
   stats={[
     { label: 'Messages', value: count(status.messages), note: 'Since the last change of leader' },
-    { label: 'Already applied', value: count(status.skipped) },
+    ...(sink.mode ? [{ label: 'Already applied', value: count(status.skipped) }] : ofEndpoint),
     { label: 'Dead letters', value: count(status.deadLetters), tone: !!status.deadLetters && 'warn' },
-    { label: 'Held partitions', value: count(status.held), tone: !!status.held && 'bad' },
+    ...(sink.mode
+      ? [{ label: 'Held partitions', value: count(status.held), tone: !!status.held && ('bad' as const) }]
+      : []),
     ...(sink.mode === 'cdc' ? [{ label: 'Swept rows', value: count(status.swept) }] : []),
-    { label: 'Missed', value: count(status.missed), tone: !!status.missed && 'bad' },
+    ...(sink.mode
+      ? [{ label: 'Missed', value: count(status.missed), tone: !!status.missed && ('bad' as const) }]
+      : []),
   ]}
 />
 <p>

@@ -23,5 +23,9 @@ export const queuesOf = ({ queue, outbox }: SourceTable) => [
   ...new Set([queue, ...((typeof outbox === 'object' && outbox.queues) || [])]),
 ];
 
-export const databaseOf = ({ connection: { database, host, port } }: Connector) =>
-  `${database} at ${host}:${port}`;
+/** The database or the endpoint. */
+export const peerOf = ({ connection, endpoint }: Connector) =>
+  connection ? `${connection.database} at ${connection.host}:${connection.port}` : endpoint?.url;
+
+export const filterOf = ({ sink }: Connector) =>
+  sink?.where?.map(({ field, op, value }) => `${field} ${op} ${JSON.stringify(value) ?? ''}`).join(' and ');

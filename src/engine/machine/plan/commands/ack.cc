@@ -218,7 +218,10 @@ void add_dead_letter(const AckContext& context, const AckTarget& target, const R
 // Records how fast the group has acked the leased batch, so that pops can choose their batch size.
 void sample_drain(const AckContext& context, const AckTarget& target, const Settlement& settlement) {
   const std::int64_t held = context.cycle.now - target.cursor.lease_acquired.value_or(context.cycle.now);
-  const std::int64_t moved = settlement.cursor.committed - target.cursor.committed;
+  const std::int64_t from = target.cursor.committed + 1, to = settlement.cursor.committed;
+  const std::int64_t moved = target.cursor.matches
+                                 ? static_cast<std::int64_t>(target.cursor.matches->count(from, to))
+                                 : to - from + 1;
   if (!settlement.released || moved <= 0 || held <= 0 || held > kSampleLeaseUs) return;
   context.cycle.hints.of(target.group.id)
       .record_throughput(static_cast<double>(moved) * kSecondUs / static_cast<double>(held));
@@ -237,8 +240,9 @@ void write(const AckContext& context, const AckTarget& target, const ItemOffsets
                 .queue_id = target.queue.hash};
   // Whether the messages that the cursor moves past without an ack item of their own count as completed,
   // which deletes their earlier dead letters. They do not if the message of a nack was not found (it may have
-  // just expired from the lake), because any of them could then be the failed one.
-  bool completes_others = true;
+  // just expired from the lake), because any of them could then be the failed one. Nor do they in a
+  // filtered group without a lease, which would show which of them were delivered.
+  bool completes_others = target.cursor.worker || !target.group.row || target.group.row->filter.empty();
   for (std::size_t i = 0; i < offsets.size(); ++i)
     if (!offsets[i] && context.ack.items[target.items[i]].status != AckStatus::completed)
       completes_others = false;

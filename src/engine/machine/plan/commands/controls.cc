@@ -144,7 +144,7 @@ struct Unblocker {
   std::optional<RequestError> find_head() {
     const bool redriven = cursor->on_redriven();
     const std::int64_t first =
-        std::max(cursor->committed + 1, redriven ? 0 : store::first_readable(queue, partition));
+        std::max(cursor->committed + 1, redriven ? 0 : first_unerased(cycle.view, queue, out.pid, partition));
     if (held && first > cursor->held_offset())
       return RequestError{ErrorCode::conflict,
                           fmt::format("the held message at offset {} is no longer retained; release the "
@@ -153,6 +153,14 @@ struct Unblocker {
     if (first > partition.last_offset)
       return RequestError{ErrorCode::conflict,
                           fmt::format("consumer group {} has no unacknowledged message in partition {}",
+                                      body.group, body.partition)};
+
+    const bool is_filtered = group.row && !group.row->filter.empty() && !redriven;
+    const bool was_delivered = held || cursor->attempt_offset == first;
+    if (is_filtered && !was_delivered && !is_before_match(*group.row, *cursor, first))
+      return RequestError{ErrorCode::conflict,
+                          fmt::format("consumer group {} has not yet found its next match in partition {}; "
+                                      "repeat the request once it has, or seek the group",
                                       body.group, body.partition)};
 
     // With the option `conflation`, a group is delivered only the partition's newest message. That changes

@@ -37,6 +37,7 @@ void collect(PopContext& pop, GroupHint& hint) {
   if (pop.target.paused()) return;
 
   const Pid start = hint.next_pid;
+  const std::size_t scans_before = pop.out.scans.size();
   bool partial = false;
   for (auto [from, end] : {std::pair(start, store::kPidEnd), std::pair(Pid{}, start)}) {
     while (!pop.full()) {
@@ -51,6 +52,12 @@ void collect(PopContext& pop, GroupHint& hint) {
   }
 
   if (!pop.out.cold_reads.empty()) hint.next_pid = start;
+  // Concurrent pops scan different partitions, and each partition is the first of some scan.
+  if (const std::size_t asked = pop.out.scans.size() - std::min(scans_before, pop.out.scans.size());
+      asked > 0) {
+    const std::size_t taken = std::min<std::size_t>(asked, pop.out.partitions_max);
+    hint.next_pid = Pid{pop.out.scans[scans_before + taken - 1].pid.value + 1};
+  }
   end_claims(pop);
   if (partial) wait_for_index(pop);
 }
@@ -71,6 +78,24 @@ void collect_cold(PopContext& pop, GroupHint& hint) {
     try_claim(pop, pid);
     hint.next_pid = Pid{pid.value + 1};
   }
+}
+
+// The same for the partitions that the broker has scanned for a filtered group. Decides how many the pop may
+// ask for next.
+void collect_scanned(PopContext& pop, GroupHint& hint) {
+  constexpr std::size_t kWidening = 4;
+  if (!pop.target.filtered()) return;
+
+  std::size_t scanned = 0;
+  for (const ScanResult& result : pop.target.pop.scanned) {
+    if (tenants_queue_of(pop.cycle.view, pop.target.tenant, result.pid) != pop.target.queue) continue;
+    ++scanned;
+    if (!pop.full()) try_claim(pop, result.pid);
+  }
+
+  if (scanned > 0) hint.scan_partitions = kWidening * scanned;
+  const std::size_t width = std::max<std::size_t>(hint.scan_partitions, pop.out.partitions_max);
+  pop.scans_max = std::min(pop.out.scans.size() + width, kScanPartitionsMax);
 }
 
 // Returns how many of the commands being planned together are pops of this queue by this group. They share
@@ -163,6 +188,7 @@ void collect_labelled(Cycle& cycle, const Command& command, const PopCommand& po
 
     GroupHint& hint = cycle.hints.of(target.group_id());
     collect_cold(context, hint);
+    collect_scanned(context, hint);
     collect(context, hint);
     if (out.claims.size() == claims) continue;
 
@@ -199,7 +225,8 @@ PopOutcome discover(Cycle& cycle, const Command& command, const PopCommand& pop)
   }
 
   collect_labelled(cycle, command, pop, queues, out);
-  const bool idle = cycle.entry.effects.size() == effects_before && out.cold_reads.empty() && !out.indexing;
+  const bool idle = cycle.entry.effects.size() == effects_before && out.cold_reads.empty() &&
+                    out.scans.empty() && !out.indexing;
   if (idle) cycle.reject(std::move(step.refusal));
   return out;
 }
@@ -217,9 +244,12 @@ PopOutcome pop_queue(Cycle& cycle, const Command& command, const PopCommand& pop
   PopContext context{cycle, target, out, budget};
   if (!pop.partition) {
     collect_cold(context, hint);
+    collect_scanned(context, hint);
     collect(context, hint);
   } else if (target.pinned) {
     try_claim(context, *target.pinned);
+    // The first attempt may have passed all that was scanned, and the second then asks for more.
+    if (target.filtered() && out.claims.empty() && out.cold_reads.empty()) try_claim(context, *target.pinned);
     end_claims(context);
   }
   return out;
@@ -237,6 +267,7 @@ void name_partitions(const View& view, std::vector<PopClaim>& claims) {
 
 PopOutcome plan(Cycle& cycle, const Command& command, const PopCommand& pop) {
   PopOutcome out = pop.labels ? discover(cycle, command, pop) : pop_queue(cycle, command, pop);
+  INVARIANT(out.claims.empty() || out.scans.empty(), "a pop with claims would be submitted again");
   name_partitions(cycle.view, out.claims);
   return out;
 }

@@ -91,6 +91,11 @@ std::optional<Rollback> StreamsCyclePlanner::ack() {
   const store::Group* holder =
       body.group == kQueueMode && lease ? group_with_lease(cycle.view, body.pid, *lease) : nullptr;
   const SharedBytes group = holder != nullptr ? holder->name : SharedBytes(body.group);
+  // A cycle acknowledges a number of offsets, which would not be the number of messages.
+  if (const store::GroupRow* row = group_row(cycle.view, queue.tenant, queue.name, group);
+      row && !row->filter.empty())
+    return Rollback{"filtered_group", "a stream cannot read with a filtered group; filter in the stream"};
+
   auto cursor = store::cursor_of(cycle.view, body.pid, group);
   if (!ack.lease_id.empty() && (!cursor || cursor->worker != lease || !lease_live(*cursor, cycle.now)))
     return Rollback{"bad_lease", "invalid or expired lease"};

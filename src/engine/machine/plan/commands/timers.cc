@@ -7,6 +7,7 @@
 #include "machine/model/effects.h"
 #include "machine/model/encryption.h"
 #include "machine/model/numbered_topic.h"
+#include "machine/model/schedule.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/implicit_queue.h"
 #include "store/typed/backlog.h"
@@ -31,12 +32,38 @@ void decide_labels(Cycle& cycle, const Command& command, const std::string& queu
   cycle.emit(QueueUpsert{command.tenant, queue, implicit_queue(cycle, command, queue, uuid)});
 }
 
-TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op) {
+// Returns the next three times of the schedule that `op` sets. Programs set their schedules whenever they
+// start. So a schedule whose times stay the same keeps its next occurrence, even one that is overdue.
+RequestResult<std::vector<std::int64_t>> next_times(const Cycle& cycle, const Command& command,
+                                                    const TimerOp& op) {
+  constexpr std::size_t kTimesShown = 3;
+  const auto times = Schedule::of(*op.recurrence);
+  if (!times) return times.error();
+
+  std::optional<std::int64_t> start = op.at_us;
+  if (!start && op.delay_us > 0) start = saturating_add(cycle.now, op.delay_us);
+  const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
+  const bool continues = old && old->recurrence == op.recurrence &&
+                         (!start || times->has_reached(*start, old->deliver_at, cycle.now));
+
+  std::vector<std::int64_t> next;
+  for (auto time = continues ? old->deliver_at : times->first(start, cycle.now); time;
+       time = times->after(*time)) {
+    next.push_back(*time);
+    if (next.size() == kTimesShown) return next;
+  }
+  return RequestError{ErrorCode::bad_request, "the cron expression never fires"};
+}
+
+// `next` has the next times of a schedule, and is empty for any other timer.
+TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op,
+                        std::vector<std::int64_t> next) {
   decide_labels(cycle, command, op.queue);
   const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   store::TimerRow row;
   row.partition = op.partition;
-  row.deliver_at = saturating_add(cycle.now, op.delay_us);
+  row.deliver_at = next.empty() ? op.at_us.value_or(saturating_add(cycle.now, op.delay_us)) : next.front();
+  row.recurrence = op.recurrence;
   row.payload = op.payload;
   row.raw = op.raw;
   row.encrypted = op.encrypted;
@@ -47,8 +74,8 @@ TimerOpOutcome schedule(Cycle& cycle, const Command& command, const TimerOp& op)
   row.updated = cycle.now;
 
   using Status = TimerOpOutcome::Status;
-  TimerOpOutcome out{old ? Status::rescheduled : Status::scheduled, op.transaction_id, op.message_id,
-                     row.deliver_at};
+  TimerOpOutcome out{old ? Status::rescheduled : Status::scheduled, next_transaction_id(op.key, row),
+                     op.message_id, row.deliver_at, std::move(next)};
   cycle.emit(TimerUpsert{command.tenant, op.queue, op.key, std::move(row)});
   return out;
 }
@@ -58,7 +85,7 @@ TimerOpOutcome cancel(Cycle& cycle, const Command& command, const TimerOp& op) {
   const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   if (!old) return {Status::absent, op.transaction_id, {}, 0};
   cycle.emit(TimerDelete{command.tenant, op.queue, op.key});
-  return {Status::cancelled, old->transaction_id, {}, 0};
+  return {Status::cancelled, next_transaction_id(op.key, *old), {}, 0};
 }
 
 // Plans one TimerFireCommand.
@@ -101,7 +128,9 @@ class TimerFirePlanner {
     std::size_t fan_out = 0;
     for (const TimerFireCommand::Timer& timer : fire_.timers) {
       auto row = store::kTimers.get(cycle_.view, {command_.tenant, timer.queue, timer.key});
-      if (!row || row->message_id != timer.message_id || row->due() > cycle_.now || fan_out > kFanOutMax ||
+      if (!row || row->message_id != timer.message_id ||
+          std::max(row->due(), timer.occurrence_at) > cycle_.now ||
+          (row->recurrence && timer.next_at <= row->deliver_at) || fan_out > kFanOutMax ||
           lacks_encryption(timer, *row) || !take_room(timer.queue)) {
         ++out_.skipped;
         continue;
@@ -142,16 +171,17 @@ class TimerFirePlanner {
 
   // Postpones the timer, and returns true, if its tenant has no memory left and firing would take more than
   // it frees. Firing deletes the timer's rows, but if it creates a partition, each consumer group gets an
-  // index entry for that. The postponement does not count as a failed attempt.
+  // index entry for that. A schedule frees nothing. The postponement does not count as a failed attempt.
   bool postpone_if_full(const TimerFireCommand::Timer& timer, const store::TimerRow& row,
                         std::size_t groups) {
     // The least memory that a timer's rows take, without the payload.
     constexpr std::int64_t kTimerRowsBytes = 200;
-    if (!cycle_.budget->reserve_is_spent() ||
-        store::pid_of(cycle_.view, command_.tenant, timer.queue, row.partition) ||
-        static_cast<std::int64_t>(groups) * store::kReadyEntryBytes <=
-            kTimerRowsBytes + std::ssize(row.payload))
-      return false;
+    if (!cycle_.budget->reserve_is_spent()) return false;
+    const bool frees_enough = store::pid_of(cycle_.view, command_.tenant, timer.queue, row.partition) ||
+                              static_cast<std::int64_t>(groups) * store::kReadyEntryBytes <=
+                                  kTimerRowsBytes + std::ssize(row.payload);
+    if (frees_enough && !row.recurrence) return false;
+
     cycle_.emit(TimerBackoff{command_.tenant, timer.queue, timer.key,
                              saturating_add(cycle_.now, fire_.backoff_max_us), row.attempts,
                              "the tenant's memory quota is exceeded", row.updated});
@@ -217,7 +247,7 @@ class TimerFirePlanner {
       run.oldest = std::min(run.oldest, due.row.updated);
       run.newest = std::max(run.newest, due.row.updated);
     }
-    remove(due);
+    finish(due);
   }
 
   bool has_window(const Due& due) const {
@@ -244,7 +274,8 @@ class TimerFirePlanner {
     dead_letter.group = kTimerGroup;
     dead_letter.offset = -1;
     dead_letter.message_id = due.row.message_id;
-    dead_letter.transaction_id = due.row.transaction_id;
+    dead_letter.transaction_id =
+        due.row.recurrence ? occurrence_id(due.timer->key, due.timer->occurrence_at) : due.row.transaction_id;
     dead_letter.payload = *due.timer->dead_letter_payload;
     dead_letter.error = std::move(error);
     dead_letter.retry_count = attempts;
@@ -258,11 +289,27 @@ class TimerFirePlanner {
     note_derived(
         cycle_, command_.tenant, due.timer->queue, due.row.partition,
         {.after = cycle_.now, .oldest = due.row.updated, .newest = cycle_.now, .through = cycle_.now});
-    remove(due);
+    finish(due);
     ++out_.dead_lettered;
   }
 
-  void remove(const Due& due) { cycle_.emit(TimerDelete{command_.tenant, due.timer->queue, due.timer->key}); }
+  // Deletes a timer, or sets a schedule again. The new message id makes a repetition of the command skip it.
+  void finish(const Due& due) {
+    const TimerFireCommand::Timer& timer = *due.timer;
+    if (!due.row.recurrence) return cycle_.emit(TimerDelete{command_.tenant, timer.queue, timer.key});
+
+    if (timer.sealed_payload) {
+      store::TimerRow sealed = due.row;
+      sealed.payload = *timer.sealed_payload;
+      sealed.raw = false;
+      sealed.encrypted = true;
+      cycle_.emit(TimerUpsert{command_.tenant, timer.queue, timer.key, std::move(sealed)});
+    }
+
+    const auto ordinal = static_cast<std::uint64_t>(&timer - fire_.timers.data());
+    cycle_.emit(TimerAdvance{command_.tenant, timer.queue, timer.key, timer.next_at,
+                             derived_uuid(command_.request_id, "occurrence", ordinal)});
+  }
 
   Cycle& cycle_;
   const Command& command_;
@@ -280,7 +327,9 @@ class TimerFirePlanner {
 }  // namespace
 
 RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const TimersCommand& timers) {
-  for (const TimerOp& op : timers.ops) {
+  std::vector<std::vector<std::int64_t>> next(timers.ops.size());
+  for (std::size_t i = 0; i < timers.ops.size(); ++i) {
+    const TimerOp& op = timers.ops[i];
     if (op.kind != TimerOp::Kind::schedule) continue;
     if (const auto topic = NumberedTopic::find(cycle.view, command.tenant, op.queue))
       if (auto error = topic->check(op.partition)) return *std::move(error);
@@ -288,13 +337,20 @@ RequestResult<TimersOutcome> plan(Cycle& cycle, const Command& command, const Ti
       return RequestError{
           ErrorCode::encryption_required,
           "queue " + op.queue + " is encrypted, and the payload is not: the node has no encryption key"};
+    if (!op.recurrence) continue;
+
+    auto times = next_times(cycle, command, op);
+    if (!times) return std::move(times).error();
+    next[i] = *std::move(times);
   }
 
   TimersOutcome out;
   out.ops.reserve(timers.ops.size());
-  for (const TimerOp& op : timers.ops)
-    out.ops.push_back(op.kind == TimerOp::Kind::schedule ? schedule(cycle, command, op)
+  for (std::size_t i = 0; i < timers.ops.size(); ++i) {
+    const TimerOp& op = timers.ops[i];
+    out.ops.push_back(op.kind == TimerOp::Kind::schedule ? schedule(cycle, command, op, std::move(next[i]))
                                                          : cancel(cycle, command, op));
+  }
   return out;
 }
 
@@ -312,13 +368,18 @@ void TimersCommand::check(CommandRules& rules) const {
     rules.require(op.transaction_id.size() <= kFrameTextBytesMax &&
                       (!op.producer_sub || op.producer_sub->size() <= kFrameTextBytesMax),
                   "the transactionId or producer of a timer does not fit in a message");
+    rules.within("at_us", op.at_us.value_or(0), 0);
+    rules.require(!op.recurrence || (op.recurrence->valid() && op.transaction_id.empty()),
+                  "a schedule is malformed");
+    if (op.recurrence) rules.within("delay_us", op.delay_us, -CommandRules::kMagnitudeMax);
   }
 }
 
 std::uint64_t TimersCommand::estimated_bytes() const {
   std::uint64_t bytes = kCommandBytes;
   for (const TimerOp& op : ops)
-    bytes += kCommandBytes + op.queue.size() + op.key.size() + op.transaction_id.size() + op.payload.size();
+    bytes += kCommandBytes + op.queue.size() + op.key.size() + op.transaction_id.size() + op.payload.size() +
+             (op.recurrence ? op.recurrence->cron.size() + op.recurrence->zone.size() : 0);
   return bytes;
 }
 
@@ -338,7 +399,8 @@ void TimerFireCommand::check(CommandRules& rules) const {
 std::uint64_t TimerFireCommand::estimated_bytes() const {
   std::uint64_t bytes = push.estimated_bytes() + timers.size() * kCommandBytes;
   for (const Timer& timer : timers)
-    bytes += timer.dead_letter_payload ? timer.dead_letter_payload->size() : 0;
+    bytes += (timer.dead_letter_payload ? timer.dead_letter_payload->size() : 0) +
+             (timer.sealed_payload ? timer.sealed_payload->size() : 0);
   return bytes;
 }
 

@@ -87,8 +87,14 @@ ItemOffsets resolve_between(const Cycle& cycle, const AckTarget& target, std::in
 ItemOffsets resolve_leased(const Cycle& cycle, const AckTarget& target) {
   const LeasedRange delivered = delivered_range(target.cursor);
   const std::int64_t from = std::max(delivered.first, target.cursor.committed + 1);
-  return resolve_among(
-      target, [&](const auto& visit) { for_each_leased_hash(cycle, target, from, delivered.last, visit); });
+  const std::optional<store::Matches>& matches = target.cursor.matches;
+  return resolve_among(target, [&](const auto& visit) {
+    // A message that was not delivered may have the transaction id of one that was.
+    for_each_leased_hash(cycle, target, from, delivered.last,
+                         [&](std::int64_t offset, const Hash128& hash, std::int64_t timestamp) {
+                           return (matches && !matches->has(offset)) || visit(offset, hash, timestamp);
+                         });
+  });
 }
 
 // Finds the acked messages among the dead letters that were returned to the group for redelivery. Their

@@ -12,6 +12,11 @@ bool is_nack(const ResolvedAck& resolved) {
   return resolved.status != AckStatus::completed;
 }
 
+// Returns the offset of the message that the cursor's lease has delivered after the one at `offset`.
+std::int64_t next_delivered(const store::CursorRow& row, std::int64_t offset) {
+  return row.matches && offset < row.batch_end ? row.matches->next(offset + 1) : offset + 1;
+}
+
 void assert_unsettled(const AckTarget& target, const PerItem<ResolvedAck>& resolved) {
   std::int64_t previous = target.cursor.committed;
   for (const ResolvedAck& message : resolved) {
@@ -76,7 +81,8 @@ struct BatchSettler {
       const ResolvedAck& message = resolved[i];
       // This ack leaves out some messages before this one. They count as completed only if the ack reports
       // this message or a later one as `completed`; otherwise the committed offset stops before them.
-      if (message.offset > settled + 1 && last_completed < message.offset) return settled;
+      if (message.offset > next_delivered(target.cursor, settled) && last_completed < message.offset)
+        return settled;
       settled = message.offset - 1;
       if (message.status == AckStatus::retry) return settled;
       if (message.status == AckStatus::failed && !retries_exhausted) return settled;
@@ -114,6 +120,7 @@ bool makes_dead_letter(const AckTarget& target, const AckItem& item) {
 
 void advance_cursor(store::CursorRow& row, std::int64_t to) {
   if (to <= row.committed) return;
+  to = next_delivered(row, to) - 1;
   row.total_consumed += static_cast<std::uint64_t>(to - row.committed);
   row.committed = to;
   if (row.attempt_offset) row.attempt_offset = to + 1;

@@ -2,6 +2,7 @@
 #include <algorithm>
 
 #include "base/strings.h"
+#include "machine/model/erasures.h"
 #include "machine/plan/consume/pop.h"
 #include "machine/plan/cycle.h"
 #include "machine/plan/implicit_queue.h"
@@ -19,6 +20,7 @@ store::GroupRow registration(const Cycle& cycle, const PopTarget& target) {
   store::GroupRow row = new_group(cycle, pop.group, uuid, pop.subscription);
   row.conflation = pop.group != kQueueMode && pop.conflation.value_or(false);
   if (pop.share) row.kind = store::GroupKind::share;
+  row.filter = pop.filter;
   return row;
 }
 
@@ -141,6 +143,41 @@ std::optional<RequestError> check_bases(Cycle& cycle, const PopTarget& target) {
   return std::nullopt;
 }
 
+// Registers the group of a pop that has a filter, or makes sure that the group has that filter.
+std::optional<RequestError> apply_filter(Cycle& cycle, PopTarget& target) {
+  const PopCommand& pop = target.pop;
+  if (!target.queue)
+    return RequestError{ErrorCode::queue_not_found,
+                        fmt::format("queue {} does not exist; configure it, or push to it", target.name)};
+  if (target.registration && target.registration->filter == pop.filter) return std::nullopt;
+
+  if (target.group != nullptr && !pop.replaces_filter)
+    return RequestError{
+        ErrorCode::where_mismatch,
+        fmt::format("group {} has {}; leave out where, or change the group's subscription", pop.group,
+                    target.filtered() ? "the filter " + target.registration->filter : "no filter")};
+
+  GroupUpsert group{target.queue->tenant, target.queue->name, pop.group,
+                    target.registration ? *target.registration : registration(cycle, target)};
+  if (target.registration) {
+    if (auto error = replace_filter(cycle, std::move(group), pop.filter)) return error;
+    resolve_names(cycle.view, target);
+    return std::nullopt;
+  }
+
+  if (auto error = check_filter(cycle.view, group)) return error;
+  if (auto error = check_bases(cycle, target)) return error;
+  register_target(cycle, target, group.row);
+  return cycle.rejection;
+}
+
+void create_queue(Cycle& cycle, const Command& command, PopTarget& target) {
+  const PopCommand& pop = target.pop;
+  cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
+                         implicit_queue(cycle, command, pop.queue, pop.queue_uuid)});
+  resolve_names(cycle.view, target);
+}
+
 // Decides whether the pop conflates (gets only the newest message of a partition), and reports in `out` if
 // the request asked for the opposite.
 void decide_policy(PopTarget& target, PopOutcome& out) {
@@ -184,16 +221,15 @@ std::optional<RequestError> prepare_target(Cycle& cycle, const Command& command,
   resolve_names(cycle.view, target);
   if (auto error = check_target(target)) return error;
 
-  if (pop.partition) {
+  if (!pop.labels && (!pop.filter.empty() || pop.replaces_filter)) {
+    if (!target.queue && pop.replaces_filter) create_queue(cycle, command, target);
+    if (auto error = apply_filter(cycle, target)) return error;
+  } else if (pop.partition) {
     if (pinned_registers(cycle, target)) register_pinned(cycle, target, out);
   } else if (pop.labels) {
     if (!target.registration) return RequestError{ErrorCode::not_found, "the group is not registered"};
   } else {
-    if (!target.queue) {
-      cycle.emit(QueueUpsert{std::string(target.tenant), pop.queue,
-                             implicit_queue(cycle, command, pop.queue, pop.queue_uuid)});
-      resolve_names(cycle.view, target);
-    }
+    if (!target.queue) create_queue(cycle, command, target);
     if (!target.registration) {
       if (auto error = check_bases(cycle, target)) return error;
       register_target(cycle, target, registration(cycle, target));
@@ -201,6 +237,7 @@ std::optional<RequestError> prepare_target(Cycle& cycle, const Command& command,
   }
 
   decide_policy(target, out);
+  out.filtered = !pop.labels && target.filtered();
   return std::nullopt;
 }
 
@@ -268,6 +305,16 @@ std::optional<store::CursorRow> first_cursor(const Cycle& cycle, const PopTarget
   if (!first) return std::nullopt;
   row.committed = *first - 1;
   return row;
+}
+
+std::int64_t first_unerased(const View& view, const store::Queue& queue, Pid pid,
+                            const store::Partition& partition) {
+  const std::int64_t readable = store::first_readable(queue, partition);
+  if (readable == partition.log_start) return readable;
+
+  const auto erasure = find_erasure(view, queue.tenant, queue.name, view.partition_name(pid));
+  if (!erasure || erasure->partition_created_at != partition.created_at) return readable;
+  return std::min(static_cast<std::int64_t>(erasure->end_offset), partition.log_start);
 }
 
 std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,

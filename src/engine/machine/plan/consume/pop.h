@@ -22,6 +22,7 @@ struct PopTarget {
 
   const store::QueueRow& options() const { return *queue->row; }
   bool paused() const { return options().pauses.stops(pop.group); }
+  bool filtered() const { return registration != nullptr && !registration->filter.empty(); }
   store::GroupId group_id() const { return group != nullptr ? group->id : store::GroupId{}; }
   CursorSet set_cursor(Pid pid, const store::CursorRow& row) const {
     return {.pid = pid,
@@ -68,6 +69,10 @@ struct PartitionAt {
   std::uint64_t queue_id = 0;
   const store::Partition& row;
 };
+// Like store::first_readable(), but not below an erasure. What a command has read from the lake may be from
+// before that, and the log has the erased records until its files are purged.
+std::int64_t first_unerased(const View& view, const store::Queue& queue, Pid pid,
+                            const store::Partition& partition);
 // Returns the first retained offset whose timestamp is >= `since`, or last_offset + 1 if there is none. If
 // that needs data from disk that `known` lacks, returns nullopt and sets `cold_read` to the read to make.
 std::optional<std::int64_t> first_retained_since(const View& view, const ColdData& known,
@@ -101,16 +106,24 @@ struct PopContext {
   // and `messages`. end_claims() charges `delivered` to the group's rate limit.
   store::Allowance allowance = store::allowance_of(cycle.view, *target.queue, target.pop.group, cycle.now);
   std::uint64_t delivered = 0;
+  std::size_t scans_max = kScanPartitionsMax;
 
+  // A pop that must be submitted again leases nothing, because it would lose those claims. Once it has had a
+  // scan, it gives up further ones for a claim. Otherwise a stream of messages that do not match would keep
+  // it from every match.
+  bool awaits_broker() const {
+    return !out.cold_reads.empty() || (!out.scans.empty() && target.pop.scanned.empty());
+  }
   bool full() const {
-    return budget.stopped_early || budget.messages == 0 || budget.bytes == 0 || allowance.partitions == 0 ||
+    return (target.filtered() && out.scans.size() >= scans_max) || budget.stopped_early ||
+           budget.messages == 0 || budget.bytes == 0 || allowance.partitions == 0 ||
            allowance.messages == 0 ||
            out.claims.size() + out.cold_reads.size() + budget.skipped >= out.partitions_max;
   }
   // Asks the broker to read data from disk and resubmit the pop. If the pop has already leased messages, it
-  // ends early instead, and returns those.
+  // ends early instead, and returns those. So it does if it has asked for scans.
   void request_read(const ColdRead& cold_read) {
-    if (out.claims.empty())
+    if (out.claims.empty() && out.scans.empty())
       out.cold_reads.push_back(cold_read);
     else
       budget.stopped_early = true;
@@ -131,10 +144,17 @@ void end_claims(PopContext& pop);
 // Moves the cursor past the messages before `oldest`, which can no longer be read. They do not count as
 // consumed. It is called before every new lease (machine/model/leased_range.h).
 void pass_removed(store::CursorRow& row, std::int64_t oldest);
+// Moves the cursor past the messages that do not match, as far as `result` shows them. That must cover the
+// cursor's next message. Returns whether the cursor is then before a match.
+bool pass_to_match(store::CursorRow& row, const ScanResult& result);
+// Returns why a group may not have the filter in `wanted`.
+std::optional<RequestError> check_filter(const View& view, const GroupUpsert& wanted);
+// Gives the registered group `known` another filter, or none, or returns why it cannot have that.
+std::optional<RequestError> replace_filter(Cycle& cycle, GroupUpsert known, std::string_view filter);
 // Clears the lease fields. The committed offset and retry state are unchanged.
 void clear_lease(store::CursorRow& row);
-// Commits the messages up to and including `to`. The count of delivery attempts then applies to the next
-// message.
+// Commits the messages up to and including `to`, and the leased ones after it that do not match the group's
+// filter. The count of delivery attempts then applies to the next message.
 void advance_cursor(store::CursorRow& row, std::int64_t to);
 // Commits the messages before `offset`, and blocks the partition at that message until an operator frees it.
 // The caller must end the lease.

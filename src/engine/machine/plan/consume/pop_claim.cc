@@ -15,6 +15,7 @@
 //
 //   1. Is the cursor blocked, by a pause, a live lease, a retry delay or the partition's rate limit?
 //   2. Where does the group continue: at a redriven message, after its cursor, or where it subscribed?
+//      A filtered group then goes on to its next match (machine/model/filter_scan.h).
 //   3. Which messages are due, given the window buffer and the delay?
 //   4. How many of them fit the batch size, the byte budget and the rate limits?
 //
@@ -51,7 +52,16 @@ struct Candidate {
   std::int64_t first = 0;  // first offset to deliver
   // Timestamp of the message at `first`, if it was read from disk.
   std::optional<std::int64_t> head_timestamp;
+  const store::Matches* matches = nullptr;  // in a filtered group, which may only lease these
 
+  // Returns the last of the first `count` messages to deliver up to the offset `to`.
+  std::int64_t last_of(std::int64_t to, std::uint64_t count = UINT64_MAX) const {
+    if (matches != nullptr) return matches->last_of(first, to, count);
+    return std::cmp_less(to - first, count) ? to : first + static_cast<std::int64_t>(count) - 1;
+  }
+  std::uint64_t count_to(std::int64_t to) const {
+    return matches != nullptr ? matches->count(first, to) : static_cast<std::uint64_t>(to - first + 1);
+  }
   bool is_cold(std::int64_t offset) const {
     return offset < std::max(partition.rows_start, partition.log_start);
   }
@@ -158,6 +168,12 @@ void lease(const PopContext& pop, store::CursorRow& row, const Candidate& candid
   row.lease_acquired = pop.cycle.now;
   row.lease_expires = pop.cycle.now + lease_us(command, pop.target.options());
   row.lease_conflated = pop.target.conflation;
+  row.matches.reset();
+  if (candidate.matches != nullptr) {
+    row.matches = candidate.matches->slice(candidate.first, last);
+    INVARIANT(row.matches->has(candidate.first) && row.matches->has(last),
+              "the lease of offsets {} to {} begins or ends without a match", candidate.first, last);
+  }
   keep_hashes(pop, row, candidate);
 }
 
@@ -228,7 +244,7 @@ std::optional<std::int64_t> within_bytes_cold(PopContext& pop, const Candidate& 
                     .from = candidate.first,
                     .to = cold_end,
                     .bytes_max = pop.cycle.bounds.pop_bytes});
-  const auto messages = static_cast<std::uint64_t>(last - candidate.first + 1);
+  const std::uint64_t messages = candidate.count_to(last);
   pop.budget.messages -= std::min(pop.budget.messages, messages);
   use_allowance(pop, messages);
   return std::nullopt;
@@ -259,10 +275,10 @@ std::optional<std::int64_t> last_to_claim(PopContext& pop, const Candidate& cand
   // an update of a cursor. To bound that growth, a tenant that has used up its memory gets one such message
   // at a time.
   const bool lacks_memory = candidate.starts_in_lake() && pop.cycle.budget->reserve_is_spent();
-  const auto capacity = lacks_memory ? 1 : static_cast<std::int64_t>(pop.budget.messages);
-  const std::int64_t last = std::min(newest, candidate.first - 1 + capacity);
-  return candidate.starts_cold() ? within_bytes_cold(pop, candidate, last)
-                                 : within_bytes(pop, candidate, last);
+  const std::int64_t last = candidate.last_of(newest, lacks_memory ? 1 : pop.budget.messages);
+  const std::optional<std::int64_t> fits =
+      candidate.starts_cold() ? within_bytes_cold(pop, candidate, last) : within_bytes(pop, candidate, last);
+  return fits ? std::optional(candidate.last_of(*fits)) : std::nullopt;
 }
 
 store::RateBucket bucket_of(const PopContext& pop, const store::CursorRow& cursor) {
@@ -274,8 +290,7 @@ store::RateBucket bucket_of(const PopContext& pop, const store::CursorRow& curso
 std::int64_t within_rates(const PopContext& pop, const Candidate& candidate, std::int64_t last) {
   const std::uint64_t tokens =
       std::min(pop.allowance.messages, bucket_of(pop, *candidate.cursor).tokens(pop.cycle.now));
-  if (pop.target.conflation || std::cmp_less(last - candidate.first, tokens)) return last;
-  return candidate.first + static_cast<std::int64_t>(tokens) - 1;
+  return pop.target.conflation ? last : candidate.last_of(last, tokens);
 }
 
 // Charges leased messages to the partition's rate limit, the pop's batch size and the group's limits.
@@ -338,8 +353,10 @@ void grant_claim(PopContext& pop, Candidate& candidate, std::int64_t last, const
   out.after_expiry = after_expiry;
   out.expiries = redelivery.expiries ? redelivery.expiries->count : 0;
   out.exhausted = redelivery.exhausted;
+  out.matches = row.matches;
 
-  charge_claim(pop, row, out.last - out.deliver_from + 1);
+  charge_claim(pop, row, pop.target.conflation ? 1 : candidate.count_to(last));
+  pop.out.scans.clear();
   pop.out.claims.reserve(pop.out.partitions_max);
   pop.out.claims.push_back(std::move(out));
   emit_head_cursor(pop.cycle, pop.target.set_cursor(candidate.pid, row));
@@ -370,13 +387,13 @@ void claim(PopContext& pop, Candidate& candidate, std::int64_t newest) {
   const std::int64_t wanted = redelivery.isolating || share ? head : within_rates(pop, candidate, newest);
   const auto last = last_to_claim(pop, candidate, wanted);
   if (!last || *last < candidate.first) return;
-  if (pop.out.cold_reads.empty()) return grant_claim(pop, candidate, *last, redelivery);
+  if (!pop.awaits_broker()) return grant_claim(pop, candidate, *last, redelivery);
 
   // The pop is waiting for reads from disk, and leases nothing until it is submitted again. Still subtract
   // this partition's messages from its limits, so that it does not request reads for more messages than it
   // can return.
   ++pop.budget.skipped;
-  const std::uint64_t messages = conflating ? 1 : static_cast<std::uint64_t>(*last - candidate.first + 1);
+  const std::uint64_t messages = conflating ? 1 : candidate.count_to(*last);
   pop.budget.messages -= messages;
   use_allowance(pop, messages);
 }
@@ -460,7 +477,10 @@ std::optional<std::int64_t> oldest_deliverable(PopContext& pop, const Candidate&
       return std::nullopt;
     }
   }
-  return has_history ? std::min(command.cold.history_start(candidate.pid), log_start) : log_start;
+  if (!has_history || next >= log_start) return log_start;
+  return std::clamp(command.cold.history_start(candidate.pid),
+                    first_unerased(pop.cycle.view, *pop.target.queue, candidate.pid, candidate.partition),
+                    log_start);
 }
 
 // Leases the messages from `candidate.first` on that neither the queue's windowBuffer nor its
@@ -477,6 +497,53 @@ void claim_due(PopContext& pop, Candidate& candidate) {
   if (!newest) return;
   if (*newest < candidate.first) return pop.schedule_recheck(due_at(pop, candidate));
   claim(pop, candidate, *newest);
+}
+
+// Asks the broker to test the messages from `candidate.first` on. A pop that has leased some, or has asked
+// for a cold read, ends instead.
+void request_scan(PopContext& pop, const Candidate& candidate) {
+  const PopCommand& command = pop.target.pop;
+  if (!pop.out.claims.empty() || !pop.out.cold_reads.empty()) {
+    pop.budget.stopped_early = true;
+    return;
+  }
+
+  const auto head = store::append_at(pop.cycle.view, candidate.pid, candidate.first);
+  if (command.scan_before_us != 0 && head && head->created_at >= command.scan_before_us) return;
+  if (std::ranges::contains(pop.out.scans, candidate.pid, &ScanRequest::pid)) return;
+
+  const std::uint64_t wanted = std::min(
+      {pop.budget.messages, pop.allowance.messages, bucket_of(pop, *candidate.cursor).tokens(pop.cycle.now)});
+  pop.out.planned_at = pop.cycle.now;
+  pop.out.scans.push_back(
+      {.pid = candidate.pid,
+       .filter = pop.target.registration->filter_hash(),
+       .from = candidate.first,
+       .to = candidate.partition.last_offset,
+       .wanted = command.share ? 1 : static_cast<std::uint32_t>(std::max<std::uint64_t>(wanted, 1))});
+}
+
+// Moves a filtered group to its next match, and leases from there.
+void claim_matches(PopContext& pop, Candidate& candidate) {
+  if (std::ranges::contains(pop.out.cold_reads, candidate.pid, &ColdRead::pid)) return;
+  const ScanResult* result = find_result(pop.target.pop.scanned, candidate.pid);
+  if (result != nullptr && result->unreadable) return;
+  if (result == nullptr || !result->covers(candidate.first) ||
+      result->matches.filter != pop.target.registration->filter_hash() ||
+      result->matches.last > candidate.partition.last_offset)
+    return request_scan(pop, candidate);
+
+  store::CursorRow& cursor = *candidate.cursor;
+  const bool has_match = pass_to_match(cursor, *result);
+  const bool has_moved = std::exchange(candidate.first, cursor.committed + 1) != cursor.committed + 1;
+
+  const std::size_t claims = pop.out.claims.size();
+  if (has_match) {
+    candidate.matches = &result->matches;
+    claim_due(pop, candidate);
+  }
+  if (has_moved && pop.out.claims.size() == claims)
+    pop.cycle.emit(pop.target.set_cursor(candidate.pid, cursor));
 }
 
 }  // namespace
@@ -513,7 +580,7 @@ void try_claim(PopContext& pop, Pid pid) {
   if (candidate.first > candidate.partition.last_offset) return skip_to_end(pop, candidate, is_new_cursor);
   if (paused) return;
   pass_removed(cursor, candidate.first);
-  claim_due(pop, candidate);
+  pop.target.filtered() ? claim_matches(pop, candidate) : claim_due(pop, candidate);
 }
 
 void pass_removed(store::CursorRow& row, std::int64_t oldest) {
@@ -543,6 +610,7 @@ void clear_lease(store::CursorRow& row) {
   row.lease_acquired.reset();
   row.lease_conflated = false;
   row.delivered.clear();
+  row.matches.reset();
 }
 
 }  // namespace queen::machine::detail

@@ -18,6 +18,8 @@ struct GroupHint {
   Pid next_pid;  // the partition at which the group's next pop starts its round-robin
   // Moving average of the messages that the group acks per second of holding a lease.
   std::optional<double> drained_per_second;
+  // In a filtered group, how many partitions a pop asks to have scanned. It follows how many the last needed.
+  std::size_t scan_partitions = kScanPartitionsMax;
 
   void record_throughput(double per_second) {
     constexpr double kSampleWeight = 0.25;

@@ -148,10 +148,14 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   if (before.lease_conflated && set.row.held()) return;
 
   // Delete the dead letters only of messages that were delivered. The cursor may also pass messages that
-  // retention has removed, or that were skipped because the group gets only the newest.
+  // retention has removed, or that were skipped because the group gets only the newest or has a filter.
   const std::int64_t delivered =
       before.attempt_offset.value_or(cycle.view.partition(set.pid).value().log_start);
   const std::int64_t first = before.lease_conflated ? last : std::max(before.committed + 1, delivered);
+
+  const auto succeeded = [&](std::int64_t offset) {
+    return offset <= last && (!before.matches || before.matches->has(offset)) && completed(offset);
+  };
 
   std::vector<Effect> deletions;
   const auto is_own = [&](const Uuid& id) {
@@ -160,7 +164,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   };
   const auto visit = [&](const store::Stored<store::DlqByPosKey, std::vector<Uuid>>& ids) {
     const std::int64_t offset = ids.key().offset;
-    if (offset <= last && completed(offset))
+    if (succeeded(offset))
       for (const Uuid& id : ids.row())
         if (is_own(id)) deletions.emplace_back(DlqDelete{queue.tenant, queue.name, id});
     return offset < last;
@@ -171,7 +175,7 @@ void forget_failures(Cycle& cycle, const store::Queue& queue, const store::Curso
   if (before.redrive && !before.on_redriven()) {
     std::uint64_t& waiting = set.row.redrive->waiting;
     each_redriven(cycle.view, set.pid, set.group, first, [&](std::int64_t offset, const auto&) {
-      if (offset <= last && completed(offset)) {
+      if (succeeded(offset)) {
         deletions.emplace_back(RedrivenDelete{set.pid, set.group.str(), offset, offset, queue.hash});
         --waiting;
       }

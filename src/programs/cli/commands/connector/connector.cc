@@ -1,4 +1,4 @@
-// `queenctl connector`: PostgreSQL sources and sinks.
+// `queenctl connector`: PostgreSQL sources and sinks, and HTTP deliveries.
 #include <fmt/format.h>
 
 #include <set>
@@ -195,12 +195,13 @@ Outcome delete_connector(Invocation& in) {
 }
 
 std::vector<Option> with_creation_options(std::vector<Option> options) {
-  options.insert(options.end(),
-                 {{"--check", Type::flag, "Check the database first; --check=false skips that", "", "true"},
-                  {"--dry-run", Type::flag, "Only check the database"},
-                  {"--replace", Type::flag, "Replace the settings of a connector that exists"},
-                  kWaitForConnector,
-                  kConnectorTimeout});
+  options.insert(
+      options.end(),
+      {{"--check", Type::flag, "Check the database or endpoint first; --check=false skips that", "", "true"},
+       {"--dry-run", Type::flag, "Only check it"},
+       {"--replace", Type::flag, "Replace the settings of a connector that exists"},
+       kWaitForConnector,
+       kConnectorTimeout});
   return options;
 }
 
@@ -265,6 +266,7 @@ Command connector_sink_command() {
           {kConnectorArgument,
            kDatabaseUrlArgument,
            {"--queue!", Type::text, "The queue to read"},
+           {"--where", Type::text, "Write only the messages that match these conditions; not for cdc"},
            {"--table", Type::text, "The table to write, which must exist"},
            {"--mode", Type::text, "append (the default), upsert, or cdc for the events of a source"},
            {"--key", Type::text,
@@ -278,6 +280,32 @@ Command connector_sink_command() {
       .run = [](Invocation& in) { return create_connector(in, sink_from_options(in)); },
       .details =
           "If the check finds problems, it prints each with the SQL that fixes it, and creates nothing."};
+}
+
+Command connector_http_command() {
+  return {
+      .name = "http",
+      .summary = "Create a connector that POSTs the messages of a queue to a URL",
+      .options = with_creation_options(
+          {kConnectorArgument,
+           {"URL", Type::text, "The endpoint, as the nodes reach it"},
+           {"--queue!", Type::text, "The queue to read"},
+           {"--where", Type::text, "Deliver only the messages that match these conditions"},
+           {"--from-mode", Type::text, "Where it starts: all (the default) or new"},
+           {"--secret-file", Type::file,
+            "The secret that signs the requests, or two during a rotation; - for stdin"},
+           {"--headers-file", Type::file, "Headers for each request, as lines of `Name: value`"},
+           {"--ca-cert", Type::file, "The CA certificates that the nodes trust for this endpoint"},
+           Option{"--batch", Type::integer, "Send lists of up to this many messages of one partition"}.within(
+               1, 1000),
+           Option{"--concurrency", Type::integer, "The most requests at a time; 8 if absent"}.within(1,
+                                                                                                     256)}),
+      .examples =
+          {R"(queenctl connector http paid https://example.com/hook --queue orders --where "data.status = 'paid'" --secret-file hook.secret)"},
+      .run = [](Invocation& in) { return create_connector(in, http_from_options(in)); },
+      .details =
+          "The check sends one request with the header queen-probe. If that is not accepted, nothing is "
+          "created."};
 }
 
 Command connector_create_command() {
@@ -317,10 +345,11 @@ Command connector_delete_command() {
 Group connector_commands() {
   return {
       .name = "connector",
-      .summary = "Move data between PostgreSQL and queues",
+      .summary = "Move data between PostgreSQL and queues, or deliver messages over HTTP",
       .commands = {
           connector_source_command(),
           connector_sink_command(),
+          connector_http_command(),
           connector_create_command(),
           connector_list_command(),
           {.name = "describe",
@@ -330,7 +359,8 @@ Group connector_commands() {
            .examples = {"queenctl connector describe shop"},
            .run = describe_connector},
           {.name = "check",
-           .summary = "Name each setting or privilege that the database lacks, with the SQL that fixes it",
+           .summary = "Name each setting or privilege that the database lacks, with the SQL that fixes it; "
+                      "or probe an endpoint",
            .options = {kConnectorArgument,
                        {"-f,--file", Type::file,
                         "Check this document instead of the stored one; - for stdin"}},

@@ -166,7 +166,7 @@ void collect_settings(JsonView value, const std::string& path, ConnectorSettings
 
 ConnectorSettings connector_settings_of(JsonView document) {
   ConnectorSettings settings;
-  for (const char* part : {"enabled", "connection", "source", "sink"})
+  for (const char* part : {"enabled", "connection", "endpoint", "source", "sink"})
     collect_settings(document[part], part, settings);
   settings.erase("connection.passwordSet");
   return settings;
@@ -207,7 +207,7 @@ Expected<std::string> source_from_options(const Invocation& in) {
 
 Expected<std::string> sink_from_options(const Invocation& in) {
   JsonObject sink;
-  for (const char* name : {"queue", "table", "statement"})
+  for (const char* name : {"queue", "table", "statement", "where"})
     if (const auto value = in.text(name)) sink.text(name, *value);
   sink.text("mode", in.text("mode").value_or(in.has("statement") ? "sql" : "append"));
   if (const auto key = in.text("key")) sink.raw("key", array_of_strings(config::list_items(*key)));
@@ -221,6 +221,14 @@ Expected<std::string> sink_from_options(const Invocation& in) {
 Expected<std::string> connector_from_manifest(JsonView manifest) {
   if (manifest["source"].is_null() == manifest["sink"].is_null())
     return Outcome(Exit::user, "a connector needs either source or sink");
+  if (!manifest["endpoint"].is_null()) {
+    const auto endpoint = endpoint_from_manifest(manifest["endpoint"]);
+    if (!endpoint) return endpoint;
+    JsonObject document = fields_except(manifest, {"kind", "name", "endpoint"});
+    if (manifest["engine"].is_null()) document.text("engine", "http");
+    return document.raw("endpoint", *endpoint).str();
+  }
+
   const auto connection = connection_from_manifest(manifest["connection"]);
   if (!connection) return connection.error();
 
@@ -274,10 +282,12 @@ std::vector<std::string> connector_differences(JsonView stored, JsonView wanted)
   for (const auto& [path, json] : after) {
     const std::string& former = before.try_emplace(path, "null").first->second;
     if (former == json) continue;
-    const bool is_long = path == "connection.sslRootCert";
+    const bool is_long = path == "connection.sslRootCert" || path == "endpoint.caCert";
     differences.push_back(is_long ? path + " changes" : fmt::format("{}: {} -> {}", path, former, json));
   }
   if (wanted["passwordChanged"].is_true()) differences.emplace_back("connection.password changes");
+  if (wanted["secretChanged"].is_true())
+    differences.emplace_back("endpoint.secrets or endpoint.headers change");
   return differences;
 }
 

@@ -13,9 +13,13 @@
 
 namespace queen::cli {
 
-// From the options of `connector source` and `connector sink`.
+// From the options of `connector source`, `connector sink` and `connector http`.
 Expected<std::string> source_from_options(const Invocation& in);
 Expected<std::string> sink_from_options(const Invocation& in);
+Expected<std::string> http_from_options(const Invocation& in);
+
+// Returns the `endpoint` of a manifest, with what `secretsEnv` and `headersEnv` name. Errors: Exit::user.
+Expected<std::string> endpoint_from_manifest(JsonView given);
 
 // From a Connector manifest, or from a document as the API has it. Reads the password that
 // `connection.passwordEnv` or `connection.passwordFile` names. Errors: Exit::user.

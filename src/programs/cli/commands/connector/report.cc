@@ -89,12 +89,20 @@ void add_source_facts(JsonObject& facts, JsonView source, JsonView status) {
 
 void add_sink_facts(JsonObject& facts, JsonView sink) {
   facts.text("Queue", fmt::format("{}, as group {}", sink["queue"].text(), sink["consumerGroup"].text()));
+  if (!sink["where"].is_null()) facts.text("Where", sink["where"].json());
+  if (sink["mode"].is_null()) return;
+
   facts.text("Mode", sink["mode"].text());
   if (sink["mode"].text() == "sql") {
     facts.text("Statement", sink["statement"].text());
   } else {
     facts.text("Table", sink["table"].text());
   }
+}
+
+void add_endpoint_facts(JsonObject& facts, JsonView endpoint) {
+  facts.text("Endpoint", endpoint["url"].text()).add("Signing secrets", endpoint["secretsSet"].integer());
+  if (!endpoint["headerNames"].is_nothing()) facts.text("Headers", joined_names(endpoint["headerNames"]));
 }
 
 // A count that is usually 0 is left out while it is.
@@ -105,6 +113,7 @@ void add_connector_counts(JsonObject& facts, JsonView status) {
                                      {"Repairs", "repairs"},
                                      {"Swept rows", "swept"},
                                      {"Already applied", "skipped"},
+                                     {"Failed requests", "failedRequests"},
                                      {"Dead letters", "deadLetters"},
                                      {"Held partitions", "held"},
                                      {"Missed", "missed"}})
@@ -195,9 +204,12 @@ void print_connector(Output& out, JsonView connector) {
   JsonObject facts;
   facts.text("Name", connector["name"].text()).text("Kind", connector["kind"].text());
   facts.text("Phase", connector["deleting"].is_true() ? "being deleted" : status["phase"].text() + since);
-  facts.text("Database",
-             fmt::format("{} at {}:{}, as {}", connection["database"].text(), connection["host"].text(),
-                         connection["port"].text(), connection["user"].text()));
+  if (connection.is_null())
+    add_endpoint_facts(facts, connector["endpoint"]);
+  else
+    facts.text("Database",
+               fmt::format("{} at {}:{}, as {}", connection["database"].text(), connection["host"].text(),
+                           connection["port"].text(), connection["user"].text()));
 
   if (connector["kind"].text() == "source") {
     add_source_facts(facts, connector["source"], status);
@@ -220,7 +232,7 @@ void note_connector_advice(Output& out, JsonView check) {
 Outcome print_connector_check(Output& out, JsonView check) {
   if (out.format() == Format::table) note_connector_advice(out, check);
   if (check["ok"].is_true()) {
-    out.result(check.json(), "The database is ready");
+    out.result(check.json(), "The check found no problem");
     return {};
   }
 

@@ -1,0 +1,3 @@
+module queen/bench/webhook-peer
+
+go 1.27.0
