@@ -24,6 +24,7 @@ struct ConnectorUse {
   // Set for a sink that applies deletions, which an erasure waits for: its consumer group, and the key of its
   // document.
   std::string awaited_group = {}, document_key = {};
+  std::string consumer_group = {};  // of any sink
 };
 
 // A replication slot that may still exist, and keep WAL, although its source is gone.

@@ -13,14 +13,17 @@
 //
 //   ready --request--+-- 2xx ------------------------------> ready, or acked
 //     ^              +-- not sent, or 429 -----------------> ready
-//     |              +-- 409, 413, 422, or an early failure -> acked as failed
+//     |              +-- an early failure -----------------> acked as failed
 //     |              +-- otherwise --> suspect --+-- another request is accepted --> acked as failed
-//     +------------------------------------------+-- the control fails: an outage
+//     +------------------------------------------+-- none is: an outage
 //
 // Other messages usually give that evidence. If they do not, all requests pause for a control, which is the
-// message that was accepted last. The endpoint is known to take that, and must tolerate a repeated id anyway.
-// Before there is one, the control is a probe without a message. In an outage one request is tried at a time,
-// and no failure counts.
+// message that was accepted last, or a probe without a message before there is one. In an outage one request
+// is tried at a time, and no failure counts.
+//
+// A control proves less than a new message, because an endpoint whose database is down can still drop a
+// repeat. So after a 5xx or a timeout it is enough only if no other message fails too, or if new messages
+// have been accepted since this one first failed. Such an outage then costs one dead letter at most.
 #include "webhook/delivery.h"
 
 #include <fmt/format.h>
@@ -53,9 +56,16 @@ constexpr std::int64_t kProgressUs = kSecondUs;
 constexpr std::int64_t kOutagePauseUs = 250 * kMsUs, kOutagePauseUsMax = 10 * kSecondUs;
 constexpr std::int64_t kIdleWaitUs = kSecondUs;
 
-// No outage and no wrong credential causes these.
-bool rejects_content(int status) {
-  return status == 409 || status == 413 || status == 422;
+// Returns whether the response to a control shows that the endpoint works, although a message got `failure`.
+// It may refuse a repeat as such, or a probe for not being a message.
+bool shows_life(const Response& control, const Response& failure) {
+  const bool rejects_content = control.status == 400 || control.status == 413 || control.status == 422;
+  return control.is_accepted() || control.status == 409 ||
+         (rejects_content && control.status != failure.status);
+}
+
+bool is_client_error(const Response& response) {
+  return response.status / 100 == 4;
 }
 
 bool asks_for_pause(const Response& response) {
@@ -93,9 +103,18 @@ struct Held {
 struct Attempt {
   Held held;
   std::size_t count = 0;
-  bool is_last = false;  // the queue allows no further retry
+  std::int64_t retries_left = 0;
   Response response = {};
   std::uint64_t began_after = 0, ended_after = 0;  // this many requests had begun
+
+  const Uuid& first_id() const { return held.part->messages[held.accepted].id; }
+};
+
+// The failures of a partition's next message.
+struct Trouble {
+  Uuid message_id;
+  std::uint64_t first_ended_after = 0;
+  std::size_t count = 0;  // the messages in its last request
 };
 
 // What the broker is to be told about a partition.
@@ -165,7 +184,12 @@ class Delivery {
   std::size_t held_max() const {
     return std::max(kHeldPartitionsMin, kPartitionsPerRequest * sink_.concurrency);
   }
-  bool is_full() const { return held_ + kPopPartitions > held_max() || held_bytes_ >= kHeldBytesMax; }
+  // A rate limit is charged by the pop. Messages that piled up here would later be sent faster than it
+  // allows.
+  bool is_full() const {
+    return held_ + kPopPartitions > held_max() || held_bytes_ >= kHeldBytesMax ||
+           (has_rate_limit_ && !ready_.empty());
+  }
 
   Task<RunResult<void>> pop_messages() {
     // An earlier error stays visible until a pop succeeds. The first does not wait, so that this is soon
@@ -224,6 +248,7 @@ class Delivery {
   std::optional<Attempt> begin_attempt() {
     Attempt attempt{.held = ready_.front()};
     ready_.pop_front();
+    if (has_rate_limit_ && ready_.empty()) has_room_.set();
     Held& held = attempt.held;
 
     const auto view = context_.broker.queries().state().rows().read();
@@ -238,7 +263,8 @@ class Delivery {
       return std::nullopt;
     }
 
-    attempt.is_last = machine::retries_left(*options, *cursor) == 0;
+    has_rate_limit_ = options->limits_of(sink_.consumer_group).rate_limit.on();
+    attempt.retries_left = machine::retries_left(*options, *cursor);
     held.had_failed = cursor->batch_retry_count > 0;
     return attempt;
   }
@@ -247,9 +273,10 @@ class Delivery {
   // this run knows them, and so the same id.
   std::size_t messages_for(const Held& held) const {
     if (held.accepted < held.alone_until) return 1;
-    const auto failed = held.had_failed ? failed_batches_.find(held.pid()) : failed_batches_.end();
-    return std::min(held.part->messages.size() - held.accepted,
-                    failed != failed_batches_.end() ? failed->second : SIZE_MAX);
+    const auto trouble = troubles_.find(held.pid());
+    const bool is_retry =
+        trouble != troubles_.end() && trouble->second.message_id == held.part->messages[held.accepted].id;
+    return std::min(held.part->messages.size() - held.accepted, is_retry ? trouble->second.count : SIZE_MAX);
   }
 
   Task<void> send(Attempt& attempt) {
@@ -261,6 +288,20 @@ class Delivery {
     attempt.began_after = begun_;
     attempt.response = co_await send(payload);
     attempt.ended_after = begun_;
+    if (!attempt.response.is_accepted()) note_trouble(attempt);
+  }
+
+  void note_trouble(const Attempt& attempt) {
+    constexpr std::size_t kTroublesMax = 4'096;
+    if (troubles_.size() >= kTroublesMax) troubles_.clear();
+    Trouble& trouble = troubles_[attempt.held.pid()];
+    if (trouble.message_id != attempt.first_id()) trouble = {attempt.first_id(), attempt.ended_after};
+    trouble.count = attempt.count;
+
+    const Response& response = attempt.response;
+    if (!response.is_sent || is_client_error(response)) return;
+    if (!first_failing_) first_failing_ = attempt.first_id();
+    several_fail_ |= first_failing_ != attempt.first_id();
   }
 
   Task<Response> send(const Payload& payload) {
@@ -271,26 +312,26 @@ class Delivery {
     if (context_.stopping()) co_return response;
 
     ++parts_.figures.requests;
-    if (response.is_accepted()) {
-      failures_in_a_row_ = 0;
-      if (not_before_us_ <= now_us()) context_.enter(connector::Phase::running);
-      co_return response;
-    }
+    parts_.figures.failed_requests += response.is_accepted() ? 0 : 1;
+    if (!asks_for_pause(response)) co_return response;
 
-    ++parts_.figures.failed_requests;
-    const std::int64_t pause_us = std::max(response.retry_after_us, asks_for_pause(response) ? kSecondUs : 0);
+    const std::int64_t pause_us = std::max(response.retry_after_us, kSecondUs);
     not_before_us_ = std::max(not_before_us_, now_us() + pause_us);
-    if (pause_us > 0)
-      context_.report({.code = Code::throttled,
-                       .message = fmt::format("{}; delivery waits for {} s, as the endpoint asks",
-                                              response.error, pause_us / kSecondUs)});
+    context_.report({.code = Code::throttled,
+                     .message = fmt::format("{}; delivery waits for {} s, as the endpoint asks",
+                                            response.error, pause_us / kSecondUs)});
     co_return response;
+  }
+
+  void note_endpoint_works() {
+    failures_in_a_row_ = 0;
+    if (not_before_us_ <= now_us()) context_.enter(connector::Phase::running);
   }
 
   void conclude(Attempt attempt) {
     const Response& response = attempt.response;
     if (response.is_accepted()) return accept(attempt);
-    if (context_.stopping() || asks_for_pause(response)) return ready_.push_front(attempt.held);
+    if (context_.stopping() || asks_for_pause(response)) return ready_.push_back(attempt.held);
 
     if (!response.is_sent) {
       ready_.push_front(attempt.held);
@@ -299,8 +340,8 @@ class Delivery {
       return has_doubt_.set();
     }
 
-    const bool is_early = !attempt.is_last && ++failures_in_a_row_ < kFailuresInARow;
-    if (is_early || rejects_content(response.status)) return fail(attempt);
+    if (attempt.count > 1 && response.status == 413) return split(attempt);
+    if (attempt.retries_left > 0 && ++failures_in_a_row_ < kFailuresInARow) return fail(attempt);
     suspects_.push_back(std::move(attempt));
     has_doubt_.set();
   }
@@ -310,7 +351,12 @@ class Delivery {
     held.accepted += attempt.count;
     held.is_pardoned = false;
     context_.status.messages += attempt.count;
-    failed_batches_.erase(held.pid());
+    note_endpoint_works();
+    troubles_.erase(held.pid());
+    first_failing_.reset();
+    several_fail_ = false;
+    accepted_began_after_ = std::max(accepted_began_after_, attempt.began_after);
+
     control_ = {.queue = sink_.queue,
                 .partition = held.part->claim.partition.str(),
                 .offset = held.part->messages[held.accepted - 1].offset,
@@ -331,21 +377,19 @@ class Delivery {
     ready_.push_back(held);
   }
 
-  // Counts a failure. A batch that has no retries left is sent one by one, to find the message that is at
-  // fault.
+  // Counts a failure. A batch is retried once as it is, if that leaves a retry for each of its messages.
   void fail(Attempt& attempt) {
-    constexpr std::size_t kFailedBatchesMax = 4'096;
-    Held& held = attempt.held;
-    if (attempt.count > 1 && (attempt.is_last || attempt.response.status == 413)) {
-      held.alone_until = held.accepted + attempt.count;
-      held.is_pardoned = false;
-      ready_.push_back(held);
-      return has_work_.set();
-    }
+    if (attempt.count > 1 && (attempt.held.had_failed || attempt.retries_left < 2)) return split(attempt);
+    settle(Settlement::Kind::failed, attempt.held, std::move(attempt.response.error));
+  }
 
-    if (failed_batches_.size() >= kFailedBatchesMax) failed_batches_.clear();
-    if (sink_.batch > 1) failed_batches_[held.pid()] = attempt.count;
-    settle(Settlement::Kind::failed, held, std::move(attempt.response.error));
+  // Sends the messages of a batch one by one, to find the one that is at fault.
+  void split(Attempt& attempt) {
+    Held& held = attempt.held;
+    held.alone_until = held.accepted + attempt.count;
+    held.is_pardoned = false;
+    ready_.push_back(held);
+    has_work_.set();
   }
 
   // Doubts.
@@ -401,15 +445,43 @@ class Delivery {
     if (unreachable_ || suspects_.empty()) co_return unreachable_;
 
     const std::uint64_t began_after = begun_;
-    if (!co_await control_is_accepted()) co_return suspects_.front().response;
-    convict_suspects(began_after);
-    co_return std::nullopt;
+    for (const Attempt& suspect : suspects_) {
+      if (!control_can_convict(suspect)) continue;
+      if (auto outage = co_await send_control(suspect.response)) co_return outage;
+
+      // The others fail again, and then have another chance to be convicted.
+      for (Attempt& other : std::exchange(suspects_, {}))
+        control_can_convict(other) ? suspects_.push_back(std::move(other)) : ready_.push_back(other.held);
+      convict_suspects(began_after);
+      co_return std::nullopt;
+    }
+    co_return suspects_.front().response;
+  }
+
+  bool control_can_convict(const Attempt& attempt) const {
+    if (is_client_error(attempt.response)) return true;
+    const auto trouble = troubles_.find(attempt.held.pid());
+    if (trouble != troubles_.end() && trouble->second.first_ended_after <= accepted_began_after_) return true;
+    return !several_fail_ && attempt.response.status != 503;
+  }
+
+  // Returns nullopt if the endpoint works, and otherwise `failure` with what the control has shown.
+  Task<std::optional<Response>> send_control(Response failure) {
+    co_await context_.pause(not_before_us_ - now_us());
+    const Payload payload = co_await control_payload();
+    const Response control = co_await send(payload);
+    if (shows_life(control, failure)) {
+      note_endpoint_works();
+      co_return std::nullopt;
+    }
+
+    failure.error +=
+        fmt::format(", and for {} {}", payload.is_probe ? "a probe" : "a repeated message", control.error);
+    co_return failure;
   }
 
   // The message is read again, so that none is sent after its erasure.
-  Task<bool> control_is_accepted() {
-    co_await context_.pause(not_before_us_ - now_us());
-
+  Task<Payload> control_payload() {
     RequestResult<query::FetchResults> read = query::FetchResults();
     if (control_) {
       broker::QueryService& queries = context_.broker.queries();
@@ -423,18 +495,17 @@ class Delivery {
     const bool is_kept = !messages.empty() && messages.front().id == control_id_;
     if (is_kept) messages = messages.first(1);
 
-    const Payload payload = is_kept
-                                ? endpoint_.payload_of(control_.value().partition, messages)
-                                : endpoint_.probe(make_uuid_v7(context_.clock().wall_us(), context_.random));
-    co_return (co_await send(payload)).is_accepted();
+    co_return is_kept ? endpoint_.payload_of(control_.value().partition, messages)
+                      : endpoint_.probe(make_uuid_v7(context_.clock().wall_us(), context_.random));
   }
 
   // Returns once the endpoint has accepted a request, or nothing is left to try.
   Task<void> wait_out(Response failure) {
     clear_suspects();
     for (std::uint64_t tries = 0; !context_.stopping(); ++tries) {
-      context_.report(failure.failure(
-          "delivery is paused, makes no dead letters, and goes on when the endpoint accepts a request"));
+      context_.report(
+          failure.failure("delivery is paused, makes no dead letters, and goes on when the endpoint accepts "
+                          "a message. It should respond with 422 to one that it will never accept"));
       co_await context_.pause(
           std::max(Backoff(kOutagePauseUs, kOutagePauseUsMax).after(tries), not_before_us_ - now_us()));
 
@@ -451,9 +522,11 @@ class Delivery {
         settle(Settlement::Kind::released, attempt->held);
       else
         ready_.push_back(attempt->held);
-      if (!failure.is_sent || asks_for_pause(failure)) continue;
-      if (rejects_content(failure.status)) co_return context_.enter(connector::Phase::running);
-      if (co_await control_is_accepted()) co_return;
+      if (!failure.is_sent || asks_for_pause(failure) || !control_can_convict(*attempt)) continue;
+
+      auto outage = co_await send_control(failure);
+      if (!outage) co_return;
+      failure = *std::move(outage);
     }
   }
 
@@ -569,7 +642,13 @@ class Delivery {
   std::vector<Settlement> settlements_;
   std::map<Uuid, Popped> pops_;
   std::size_t held_ = 0, held_bytes_ = 0;
-  std::map<Pid, std::size_t> failed_batches_;  // their sizes
+  bool has_rate_limit_ = false;
+
+  std::map<Pid, Trouble> troubles_;
+  std::uint64_t accepted_began_after_ = 0;  // of the last request with new messages that was accepted
+  // Since then: the first message to get a 5xx or a timeout, and whether another has too.
+  std::optional<Uuid> first_failing_;
+  bool several_fail_ = false;
 
   std::uint64_t begun_ = 0;
   std::uint32_t in_flight_ = 0, failures_in_a_row_ = 0;

@@ -84,6 +84,7 @@ def test_headers_partitions_and_binary_payloads(broker):
         ({"where": "data.status = paid"}, "bad_where"),
         ({"where": "data.a = 1 or data.b = 2"}, "bad_where"),
         ({"where": "status = 'paid'"}, "bad_where"),
+        ({"where": "data.items[0].a = 1"}, "bad_where"),
         ({"where": " and ".join(["data.a = 1"] * 17)}, "bad_where"),
         ({"where": PAID, "consumerGroup": None}, "bad_request"),
         ({"where": PAID, "conflation": "true"}, "bad_request"),

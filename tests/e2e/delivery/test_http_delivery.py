@@ -48,10 +48,11 @@ def fill(node, partitions: int, count: int) -> dict[str, list[int]]:
 
 
 def wait_drained(node) -> None:
+    wait_status(node, "hook", lambda status: status["requests"] > 0)
     wait_until(lambda: depth(node, "q", "http-hook")["pending"] == 0, explain=lambda: get_connector(node, "hook"))
 
 
-def rejecting(payload, status: int):
+def rejecting(payload, status):
     return lambda delivery: status if payload in (message["data"] for message in delivery.messages) else 200
 
 
@@ -95,6 +96,9 @@ def test_only_matches_are_delivered(broker, receiver):
     receiver.wait_for({"p0": [3, 7], "p1": [3, 7]})
     wait_drained(broker)
 
+    by_hand = broker.post("/api/v1/consumer-groups/http-hook/subscription", {"queue": "q", "where": "data = 1"})
+    assert by_hand.status_code == 409 and "sink.where" in by_hand.text
+
     put_connector(broker, "hook", receiver.document(where="data = 1"))
     wait_until(lambda: depth(broker, "q", "http-hook")["where"][0]["value"] == 1)
     push(broker, "q", 3, 1, partition="p0")
@@ -123,7 +127,7 @@ def test_a_message_that_always_fails_becomes_the_only_dead_letter(broker, receiv
 
 @pytest.mark.parametrize(
     "status,code",
-    [(None, "connection"), (401, "authentication"), (400, "endpoint"), (404, "endpoint"), (502, "endpoint")],
+    [(None, "connection"), (401, "authentication"), (400, "endpoint"), (422, "endpoint"), (502, "endpoint")],
 )
 @pytest.mark.parametrize("retries", [0, 2])
 @pytest.mark.sample(4)
@@ -146,6 +150,107 @@ def test_an_outage_makes_no_dead_letters_and_ends_by_itself(broker, receiver, st
     receiver.wait_for(expected)
     wait_phase(broker, "hook", "running")
     assert dead_letters(broker, "q") == []
+
+
+def dropping_repeats(receiver, respond, repeat_status: int = 200, probe_status: int = 200):
+    """`respond` sees only new messages."""
+
+    def outcome(delivery):
+        if not delivery.messages:
+            return probe_status
+        is_repeat = delivery.messages[0]["id"] in (message["id"] for message in receiver.accepted)
+        return repeat_status if is_repeat else respond(delivery)
+
+    return outcome
+
+
+@pytest.mark.parametrize("status,partitions", [(500, 10), (503, 1)])
+def test_an_endpoint_that_accepts_only_repeats_and_probes_is_down(broker, receiver, status, partitions):
+    expected = fill(broker, partitions, 3)
+    receiver.respond = dropping_repeats(receiver, lambda _: status)
+    put_connector(broker, "hook", receiver.document())
+
+    wait_error(broker, "hook", "endpoint")
+    failed = get_connector(broker, "hook")["status"]["failedRequests"]
+    assert wait_status(broker, "hook", lambda found: found["failedRequests"] >= failed + 3)["error"]
+    receiver.respond = lambda _: 200
+
+    receiver.wait_for(expected)
+    assert dead_letters(broker, "q") == []
+
+
+def test_bad_messages_that_looked_like_an_outage_end_once_another_is_accepted(broker, receiver):
+    receiver.respond = rejecting("bad", 500)
+    broker.push([item(partition=partition, payload="bad") for partition in ("a", "b")])
+    put_connector(broker, "hook", receiver.document())
+    wait_error(broker, "hook", "endpoint")
+
+    push(broker, "q", 1)
+
+    wait_drained(broker)
+    assert [letter["data"] for letter in dead_letters(broker, "q")] == ["bad", "bad"]
+    wait_phase(broker, "hook", "running")
+
+
+@pytest.mark.parametrize(
+    "payloads,refusal", [([1, "bad", 2], {"repeat_status": 409}), (["bad", 2], {"probe_status": 422})]
+)
+def test_an_endpoint_may_refuse_repeats_or_probes(broker, receiver, payloads, refusal):
+    receiver.respond = dropping_repeats(receiver, rejecting("bad", 500), **refusal)
+    push(broker, "q", *payloads)
+    put_connector(broker, "hook", receiver.document())
+
+    wait_drained(broker)
+
+    assert [letter["data"] for letter in dead_letters(broker, "q")] == ["bad"]
+
+
+def test_a_message_of_a_failed_batch_has_a_retry_of_its_own(broker, receiver):
+    def respond(delivery) -> int:
+        payloads = [message["data"] for message in delivery.messages]
+        is_first_alone = payloads == [1] and sum(len(one.messages) == 1 for one in receiver.attempts_of(1)) == 1
+        return 500 if "bad" in payloads or is_first_alone else 200
+
+    receiver.respond = respond
+    push(broker, "q", 0, 1, "bad", 3)
+    put_connector(broker, "hook", receiver.document(batch=4))
+
+    wait_drained(broker)
+
+    assert [letter["data"] for letter in dead_letters(broker, "q")] == ["bad"]
+    assert receiver.by_partition() == {"p": [0, 1, 3]}
+
+
+@pytest.mark.parametrize("response", [429, (422, {"Retry-After": "3600"})])
+def test_one_message_does_not_hold_up_the_other_partitions(broker, receiver, response):
+    receiver.respond = rejecting("bad", response)
+    push(broker, "q", "bad")
+    put_connector(broker, "hook", receiver.document(concurrency=1))
+    wait_until(lambda: receiver.requests)
+
+    receiver.wait_for(fill(broker, 5, 1))
+
+
+def test_an_outage_leases_no_backlog_that_would_later_exceed_the_rate_limit(broker, clock, receiver):
+    configure(broker, "q", rateLimit={"messages": 2, "seconds": 1})
+    receiver.respond = lambda _: 503
+    fill(broker, 100, 1)
+    put_connector(broker, "hook", receiver.document())
+
+    for _ in range(4):
+        requests = len(receiver.requests)
+        clock.advance(1)
+        wait_until(lambda: len(receiver.requests) > requests)  # noqa: B023
+
+    assert depth(broker, "q", "http-hook")["processing"] <= 4
+
+
+def test_a_new_subscription_gets_all_that_is_pushed_after_the_put(broker, receiver):
+    push(broker, "q", "old")
+    put_connector(broker, "hook", receiver.document(subscriptionMode="new"))
+    broker.kill9()
+    push(broker.start(), "q", "new")
+    receiver.wait_for({"p": ["new"]})
 
 
 def test_retry_after_is_obeyed_and_uses_no_retry(broker, receiver):
@@ -313,7 +418,7 @@ def test_metrics_count_messages_and_failures(broker, receiver):
     def metrics() -> dict[str, str]:
         return dict(re.findall(r"^queen_webhook_(\w+)\S* (\d+)$", broker.get("/metrics/prometheus").text, re.M))
 
-    counts = {"messages_total": "1", "requests_total": "4", "failed_requests_total": "3", "dead_letters_total": "1"}
+    counts = {"messages_total": "1", "requests_total": "5", "failed_requests_total": "3", "dead_letters_total": "1"}
     wait_until(metrics, lambda found: found == {**counts, "failing": "0"})
 
 
@@ -370,6 +475,6 @@ def test_every_message_arrives_in_order_through_leader_kills_and_an_outage(work,
             allowed.release(count // 4 // batch if quarter < 3 else count)
 
         receiver.wait_for(expected, seconds=300, interval=0.5)
-        wait_drained(leader)
+        wait_until(lambda: depth(leader, "q", "http-hook")["pending"] == 0)
         assert receiver.unverified == 0 and dead_letters(leader, "q") == []
         assert not cluster.crashes()

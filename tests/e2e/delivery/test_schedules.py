@@ -88,9 +88,9 @@ def test_a_dead_letter_does_not_end_a_schedule_and_a_cancel_does(broker, clock):
 
 
 def test_setting_the_same_schedule_again_keeps_its_next_time(broker, clock):
-    [first] = set_timers(broker, schedule(everyMs=3_600_000))
+    [first] = set_timers(broker, schedule(everyMs=7_200_000, delayMs=3_600_000))
     clock.advance(1_800)
-    [again] = set_timers(broker, schedule(everyMs=3_600_000, payload=b64('"changed"')))
+    [again] = set_timers(broker, schedule(everyMs=7_200_000, delayMs=3_600_000, payload=b64('"changed"')))
     assert again["next"] == first["next"]
 
     clock.advance(1_801)

@@ -41,6 +41,8 @@ class TextReader {
   RequestResult<SpelledCondition> condition() {
     SpelledCondition out{.field = std::string(word()), .op = {}};
     if (out.field.empty()) return expected("a field such as data.total", rest_);
+    if (out.field.find_first_of("[]*") != std::string::npos)
+      return expected("a path without [ ] or *, such as data.items.0.price,", out.field);
 
     skip_blanks();
     out.op = take(rest_.find_first_not_of(kOperatorSigns));

@@ -41,8 +41,7 @@ struct Erasure {
       field("removed", "From the broker. `lake` counts the rows of the table."),
       field("waiting_for", "What has yet to happen, as sentences."),
       field("remains", "Where data of the entity can remain afterwards, as sentences."),
-      field("connectors",
-            "The PostgreSQL connectors that use the queue now, as far as the caller may list them.")};
+      field("connectors", "The connectors that use the queue now, as far as the caller may list them.")};
 };
 BOOST_DESCRIBE_STRUCT(Erasure, (),
                       (notes, queue, partition, state, erased_before, removed, lake, completed_at,

@@ -3,6 +3,7 @@
 
 #include <set>
 
+#include "api/connector_hooks.h"
 #include "api/routes/filter_fields.h"
 #include "api/visibility.h"
 #include "base/time_units.h"
@@ -363,6 +364,13 @@ BOOST_DESCRIBE_STRUCT(FilterReplaced, (), (success, consumer_group, queue, filte
 
 using SubscribeReply = Reply<Subscribed, FilterReplaced>;
 
+bool is_of_connector(const Request& request, const std::string& queue, const std::string& group) {
+  const ConnectorHooks* hooks = request.settings().connectors;
+  return hooks != nullptr && std::ranges::any_of(hooks->uses(request), [&](const ConnectorUse& use) {
+           return use.consumer_group == group && std::ranges::contains(use.queues, queue);
+         });
+}
+
 // `in` has `where`.
 Task<SubscribeReply> replace_filter(Request& request, const SubscriptionRequest& in) {
   if (!in.queue || !in.subscription_timestamp.is_null())
@@ -370,6 +378,11 @@ Task<SubscribeReply> replace_filter(Request& request, const SubscriptionRequest&
   machine::FilterCommand command{.queue = *in.queue, .group = request.param("group"), .filter = {}};
   if (auto refusal = authorize_move(request, Resource::queue(command.queue, Names::every(), command.group)))
     co_return *refusal;
+
+  // The connector would set its own filter again, after messages had been skipped by this one.
+  if (is_of_connector(request, command.queue, command.group))
+    co_return RequestError{ErrorCode::conflict,
+                           "this consumer group belongs to a connector; change sink.where in its document"};
 
   const JsonValue& where = in.where.value();
   if (const auto list = elements_of(where); (!list || !list->empty()) && string_of(where) != "[]") {

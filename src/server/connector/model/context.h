@@ -60,6 +60,7 @@ struct Context {
   NodeId node{};
   // The version of the KV row from which the document was read. A source writes only while that is current.
   std::uint64_t document_version = 0;
+  std::int64_t document_written_us = 0;  // a log time
 
   // A stop is requested on `executor`. The run then ends soon, with any result.
   std::stop_token stop;

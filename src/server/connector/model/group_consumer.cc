@@ -41,7 +41,10 @@ machine::AckItem ack_item(const SharedBytes& pid, const SharedBytes& lease, cons
 
 machine::Subscription GroupConsumer::subscription() const {
   using Mode = machine::Subscription::Mode;
-  return {.mode = settings_.starts_at_oldest ? Mode::all : Mode::fresh};
+  if (settings_.starts_at_oldest) return {.mode = Mode::all};
+
+  // The first pop may come long after the response to the PUT, and what was pushed since then is new.
+  return {.mode = Mode::timestamp, .from_us = context_.document_written_us};
 }
 
 const store::Group* GroupConsumer::find_group(const store::TypedView& view) const {

@@ -116,7 +116,8 @@ std::vector<api::ConnectorUse> Hooks::uses(const api::Request& request) const {
          .remainder = service_.engines().of(connector.document).remainder(connector.document, subject),
          .is_source = connector.document.is_source,
          .awaited_group = connector.document.applies_deletions ? connector.document.consumer_group : "",
-         .document_key = document_key(connector.name)});
+         .document_key = document_key(connector.name),
+         .consumer_group = connector.document.consumer_group});
   }
   return out;
 }

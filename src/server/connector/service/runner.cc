@@ -56,6 +56,7 @@ Runner::Runner(const Service::Parts& parts, qlog::CompressorPool& compressors, b
                .name = connector_.name,
                .node = parts.node,
                .document_version = connector_.version,
+               .document_written_us = connector_.updated_us,
                .stop = stop_.get_token(),
                .status = status_},
       worker_(engine_.worker(context_, connector_, assignment.earlier.figures)) {}

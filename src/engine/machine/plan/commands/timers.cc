@@ -44,7 +44,7 @@ RequestResult<std::vector<std::int64_t>> next_times(const Cycle& cycle, const Co
   if (!start && op.delay_us > 0) start = saturating_add(cycle.now, op.delay_us);
   const auto old = store::kTimers.get(cycle.view, {command.tenant, op.queue, op.key});
   const bool continues = old && old->recurrence == op.recurrence &&
-                         (!start || times->has_reached(*start, old->deliver_at, cycle.now));
+                         (!op.at_us || times->has_reached(*op.at_us, old->deliver_at, cycle.now));
 
   std::vector<std::int64_t> next;
   for (auto time = continues ? old->deliver_at : times->first(start, cycle.now); time;
