@@ -27,7 +27,6 @@ import report
 import servers
 from report import Goal
 from sink_support import wait_for
-from state import HIGH_RATE_LIMITS
 
 TIMERS, TIMERS_PER_REQUEST, LEAD_SECONDS = 100_000, 200, 6
 SKIPPED_MESSAGES = 300_000
@@ -38,6 +37,7 @@ ZONE = zoneinfo.ZoneInfo("Europe/Oslo")
 WHERE = "data.status = 'paid'"
 
 Json = dict[str, Any]
+WORKLOADS: Json = peers.WORKLOADS
 
 
 def cpu_seconds(server: servers.Server) -> float:
@@ -62,7 +62,7 @@ def timer_operation(kind: str, number: int, due: datetime.datetime) -> Json:
 
 
 def measure_timers(work: pathlib.Path, kind: str) -> Json:
-    with servers.queen(work, **HIGH_RATE_LIMITS) as server:
+    with servers.queen(work, QUEEN_KV_WRITE_RATE="1000000", QUEEN_KV_WRITE_BURST="1000000") as server:
         due = datetime.datetime.fromtimestamp(int(time.time()) + LEAD_SECONDS, ZONE)
         cpu = cpu_seconds(server)
         for first in range(0, TIMERS, TIMERS_PER_REQUEST):
@@ -126,7 +126,7 @@ def measure_neighbour(work: pathlib.Path, filters: int) -> Json:
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             pushes = {"producers": 4, "consumers": 0, "batch": 100, "partitions": 16, "rate": 20_000}
             pushing = pool.submit(peers.load, server, "queen", **pushes, seconds=7, bearer=busy)
-            result = peers.load(server, "queen", **peers.WORKLOADS["e"], warm_up=1, seconds=5, bearer=quiet)
+            result = peers.load(server, "queen", **WORKLOADS["e"], warm_up=1, seconds=5, bearer=quiet)
             pushing.result()
         return {"p99_ms": result["delivery_p99_us"] / 1000}
 
@@ -170,7 +170,7 @@ def measure_http(work: pathlib.Path, sender: str, batch: int) -> Json:
 
 def measure_plain(work: pathlib.Path, binary: pathlib.Path, workload: str) -> Json:
     with servers.queen(work, binary=binary.resolve()) as server:
-        result = peers.load(server, "queen", **peers.WORKLOADS[workload], warm_up=0.5, seconds=1)
+        result = peers.load(server, "queen", **WORKLOADS[workload], warm_up=0.5, seconds=1)
         return {"cpu_us": result["server_cores"] * 1e6 / result["messages_per_s"]}
 
 

@@ -5,6 +5,7 @@
 #include "base/invariant.h"
 #include "cron/cron.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace queen;
   constexpr std::int64_t kStartUs = 1'806'195'000'000'000;  // shortly before Europe changes its clocks

@@ -6,6 +6,7 @@
 #include "base/invariant.h"
 #include "query/filter/filter.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace queen;
   const std::string_view input(reinterpret_cast<const char*>(data), size);

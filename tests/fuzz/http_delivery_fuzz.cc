@@ -6,6 +6,7 @@
 #include "base/invariant.h"
 #include "webhook/document.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer calls it
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace queen;
   const auto parse = [](std::string_view json) -> std::optional<connector::ParsedDocument> {

@@ -1,10 +1,10 @@
 queen_add_module(http_client
   async_client.cc
   client.cc
-  detail/transfer.cc
   link_local.cc
   supervisor.cc
-  system_bundle.cc)
+  system_bundle.cc
+  transfer.cc)
 target_link_libraries(queen_http_client
   PUBLIC queen_base
   PRIVATE Boost::headers CURL::libcurl)

@@ -13,7 +13,7 @@
 #include <utility>
 #include <vector>
 
-#include "http_client/detail/transfer.h"
+#include "http_client/transfer.h"
 
 namespace queen::http_client {
 namespace {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "http_client/detail/transfer.h"
+#include "http_client/transfer.h"
 
 namespace queen::http_client {
 namespace {

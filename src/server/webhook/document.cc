@@ -96,11 +96,12 @@ RequestResult<Credentials> take_credentials(Document& document) {
 
   if (taken.secrets) {
     endpoint.secrets_set = static_cast<std::uint32_t>(taken.secrets->size());
-    for (std::string& secret : *taken.secrets)
-      if (!signing_key(secret = trim(secret)))
-        return invalid_document(
-            "each of endpoint.secrets must be whsec_ and 24 to 64 bytes in base64, as from: echo "
-            "whsec_$(openssl rand -base64 32)");
+    for (std::string& secret : *taken.secrets) secret = trim(secret);
+    if (!std::ranges::all_of(*taken.secrets,
+                             [](const auto& secret) { return signing_key(secret).has_value(); }))
+      return invalid_document(
+          "each of endpoint.secrets must be whsec_ and 24 to 64 bytes in base64, as from: echo "
+          "whsec_$(openssl rand -base64 32)");
   }
 
   if (taken.headers) {

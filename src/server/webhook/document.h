@@ -33,7 +33,7 @@ struct HttpEndpoint : Credentials {
       wire::field("url", "http or https, without a user or password.").required().range(1, 4'096),
       wire::field("ca_cert", "PEM: the authorities for https, in place of the system's.").range(1, 65'536),
       wire::field("timeout_seconds", "For one request.").range(1, 300).in_seconds(),
-      wire::field("secrets_set", "How many secrets are stored. Ignored in a request."),
+      wire::field("secrets_set", "How many secrets are stored. Ignored in a request.").range(0, 2),
       wire::field("header_names", "Of the stored headers. Ignored in a request.")};
   std::string url;
   wire::Omitted<std::string> ca_cert{};

@@ -46,7 +46,8 @@ def test_a_group_gets_only_matches_and_other_groups_get_everything(broker):
     assert numbers(pop_as(broker, "q")) == []
     assert depth(broker, "q", "g")["pending"] == 0
     everything = pop_as(broker, "q", "other", batch=10)
-    assert len(everything["messages"]) == 5 and "filtered" not in everything
+    assert len(everything["messages"]) == 5
+    assert "filtered" not in everything
 
 
 def test_both_spellings_are_one_filter_and_lists_show_it(broker):
@@ -104,7 +105,8 @@ def test_a_pop_never_changes_a_filter(broker):
 
     other = try_pop(broker, where=PAID)
 
-    assert status_and_code(other) == (400, "where_mismatch") and "data.n" in other.json()["error"]
+    assert status_and_code(other) == (400, "where_mismatch")
+    assert "data.n" in other.json()["error"]
     assert status_and_code(try_pop(broker, where=PAID, consumerGroup="plain")) == (400, "where_mismatch")
 
 
@@ -156,8 +158,9 @@ def test_only_a_match_becomes_a_dead_letter_and_its_redrive_is_not_tested_again(
     ack(broker, pop_as(broker, "q", where=PAID)["messages"], "failed", "g")
     assert [letter["data"]["n"] for letter in dead_letters(broker, "q")] == [1]
 
-    assert broker.post(SUBSCRIPTION, {"queue": "q", "where": "data.n > 9"}).ok
-    Ctl(broker.url(""))("dlq", "redrive", "q", "--cg", "g", "--detach")
+    ctl = Ctl(broker.url(""))
+    ctl("cg", "filter", "g", "q", "data.n > 9")
+    ctl("dlq", "redrive", "q", "--cg", "g", "--detach")
 
     assert numbers(wait_until(lambda: pop_as(broker, "q"), data_of)) == [1]
 

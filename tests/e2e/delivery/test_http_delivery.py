@@ -76,7 +76,8 @@ def test_partitions_stay_in_order_on_few_connections(broker, receiver, batch):
 
     wait_status(broker, "hook", lambda status: status["messages"] == 600)
 
-    assert receiver.by_partition() == expected and len(receiver.accepted) == 600
+    assert receiver.by_partition() == expected
+    assert len(receiver.accepted) == 600
     assert max(len(request.messages) for request in receiver.requests) == batch
     assert len(receiver.connections) <= 4
     wait_drained(broker)
@@ -97,7 +98,8 @@ def test_only_matches_are_delivered(broker, receiver):
     wait_drained(broker)
 
     by_hand = broker.post("/api/v1/consumer-groups/http-hook/subscription", {"queue": "q", "where": "data = 1"})
-    assert by_hand.status_code == 409 and "sink.where" in by_hand.text
+    assert by_hand.status_code == 409
+    assert "sink.where" in by_hand.text
 
     put_connector(broker, "hook", receiver.document(where="data = 1"))
     wait_until(lambda: depth(broker, "q", "http-hook")["where"][0]["value"] == 1)
@@ -122,7 +124,8 @@ def test_a_message_that_always_fails_becomes_the_only_dead_letter(broker, receiv
     assert get_connector(broker, "hook")["status"]["error"] is None
     if batch == 1:
         attempts = receiver.attempts_of("bad")
-        assert len(attempts) == 3 and len({attempt.headers["webhook-id"] for attempt in attempts}) == 1
+        assert len(attempts) == 3
+        assert len({attempt.headers["webhook-id"] for attempt in attempts}) == 1
 
 
 @pytest.mark.parametrize(
@@ -240,7 +243,7 @@ def test_an_outage_leases_no_backlog_that_would_later_exceed_the_rate_limit(brok
     for _ in range(4):
         requests = len(receiver.requests)
         clock.advance(1)
-        wait_until(lambda: len(receiver.requests) > requests)  # noqa: B023
+        wait_until(lambda: len(receiver.requests) > requests)
 
     assert depth(broker, "q", "http-hook")["processing"] <= 4
 
@@ -304,7 +307,8 @@ def test_an_endless_response_counts_by_its_status_and_a_silent_endpoint_times_ou
     wait_until(lambda: receiver.attempts_of("last"))
 
     [letter] = dead_letters(broker, "q")
-    assert letter["data"] == "silent" and "no response" in letter["errorMessage"]
+    assert letter["data"] == "silent"
+    assert "no response" in letter["errorMessage"]
 
 
 def test_during_a_rotation_either_secret_verifies(broker, receiver):
@@ -324,7 +328,8 @@ def test_secrets_are_sealed_kept_and_never_sent_to_another_host(broker, receiver
     shown = get_connector(broker, "hook")
     assert (shown["endpoint"]["secretsSet"], shown["endpoint"]["headerNames"]) == (1, ["X-Key"])
     for secret in (SECRET[6:], "credential"):
-        assert secret not in json.dumps(shown) + broker.log() and broker.files_with(".", secret) == []
+        assert secret not in json.dumps(shown) + broker.log()
+        assert broker.files_with(".", secret) == []
 
     shown["endpoint"]["url"] += "/other-path"
     put_connector(broker, "hook", shown)
@@ -334,14 +339,16 @@ def test_secrets_are_sealed_kept_and_never_sent_to_another_host(broker, receiver
     shown["endpoint"]["url"] = "http://127.0.0.1:1/"
     for again in ({}, {"secrets": [SECRET]}):
         moved = try_put_connector(broker, "hook", shown | {"endpoint": shown["endpoint"] | again})
-        assert moved.status_code == 400 and "endpoint.secrets" in moved.text, moved.text
+        assert moved.status_code == 400, moved.text
+        assert "endpoint.secrets" in moved.text, moved.text
 
 
 def test_https_verifies_the_certificate(broker, work):
     pair = Authority(work).issue()
     with contextlib.closing(Receiver(pair).start()) as receiver:
         [problem] = check_connector(broker, "hook", receiver.document())
-        assert problem["code"] == "connection" and "certificate" in problem["message"]
+        assert problem["code"] == "connection"
+        assert "certificate" in problem["message"]
 
         put_connector(broker, "hook", receiver.document({"caCert": pair.ca_file.read_text()}))
         push(broker, "q", 1)
@@ -366,7 +373,9 @@ def test_https_verifies_the_certificate(broker, work):
 @pytest.mark.sample(4)
 def test_a_bad_document_is_refused_without_showing_a_credential(broker, receiver, endpoint, sink, text):
     response = try_put_connector(broker, "hook", receiver.document(endpoint, **sink))
-    assert response.status_code == 400 and text in response.text and "hidden" not in response.text, response.text
+    assert response.status_code == 400, response.text
+    assert text in response.text, response.text
+    assert "hidden" not in response.text, response.text
 
 
 def test_a_tenant_reaches_a_private_address_only_if_the_operator_lists_it(make_broker, receiver):
@@ -463,7 +472,7 @@ def test_every_message_arrives_in_order_through_leader_kills_and_an_outage(work,
         receiver.respond = lambda _: 200 if allowed.acquire(timeout=60) else 500
         put_connector(leader, "hook", receiver.document({"timeoutSeconds": 120}, batch=batch))
         for quarter, fault in enumerate(["kill", "outage", "kill"], 1):
-            wait_until(lambda: len(receiver.requests) > quarter * (count // 4 // batch), seconds=300)  # noqa: B023
+            wait_until(lambda: len(receiver.requests) > quarter * (count // 4 // batch), seconds=300)
             if fault == "kill":
                 leader.kill9()
                 killed, leader = leader, cluster.leader()
@@ -476,5 +485,6 @@ def test_every_message_arrives_in_order_through_leader_kills_and_an_outage(work,
 
         receiver.wait_for(expected, seconds=300, interval=0.5)
         wait_until(lambda: depth(leader, "q", "http-hook")["pending"] == 0)
-        assert receiver.unverified == 0 and dead_letters(leader, "q") == []
+        assert receiver.unverified == 0
+        assert dead_letters(leader, "q") == []
         assert not cluster.crashes()

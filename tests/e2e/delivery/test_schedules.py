@@ -46,7 +46,8 @@ def wait_fired(node, count: int) -> list[dict]:
 def test_a_timer_at_a_time_fires_once(broker, clock):
     due = datetime.datetime.fromtimestamp(int(clock.now()) + 3_600, datetime.UTC).isoformat()
     [result] = set_timers(broker, schedule(at=due, txn="once"))
-    assert seconds(result["deliverAt"]) == seconds(due) and "next" not in result
+    assert seconds(result["deliverAt"]) == seconds(due)
+    assert "next" not in result
 
     clock.advance(3_601)
 
@@ -201,7 +202,8 @@ def test_next_times_agree_with_cronsim(make_broker, count):
 )
 def test_a_schedule_that_cannot_work_is_refused(broker, fields, text):
     response = broker.post("/api/v1/timers", [schedule(**fields)])
-    assert response.status_code == 400 and text in response.text, response.text
+    assert response.status_code == 400, response.text
+    assert text in response.text, response.text
     assert broker.get(TIMER).json()["found"] is False
 
 

@@ -82,7 +82,17 @@ def test_every_alert_has_its_runbook_entry():
 def test_the_documentation_lists_exactly_the_metrics_of_the_source():
     sources = [
         path
-        for module in ("app", "ops", "lake_history", "sink_runtime", "proxy", "kafka", "placement", "postgres")
+        for module in (
+            "app",
+            "ops",
+            "lake_history",
+            "sink_runtime",
+            "proxy",
+            "kafka",
+            "placement",
+            "postgres",
+            "webhook",
+        )
         for path in ROOT.glob(f"src/*/{module}/**/*.cc")
         if "tests" not in path.parts[-2:]
     ]

@@ -791,7 +791,7 @@ def test_the_check_refuses_bad_statements_and_changes_nothing(broker, database):
 def test_a_filtered_sink_writes_each_match_once_and_misses_nothing(broker, database):
     database.sql("CREATE TABLE t (id int)")
     push(broker, "q", *({"id": number} for number in range(10)))
-    start_sink(broker, database, table="t", where="data.id in (2, 3, 8, 14)")
+    start_sink(broker, database, table="t", mode="append", where="data.id in (2, 3, 8, 14)")
     wait_drained(broker)
     broker.kill9()
 

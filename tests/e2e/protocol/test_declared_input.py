@@ -18,6 +18,8 @@ OPTIONS_PAGE = pathlib.Path(__file__).parents[3] / "docs/reference/queue-options
 # Values that the handlers need before they reach the part under test.
 VALID = {
     "columns": [],
+    "delayMs": 1,
+    "txn": "t",
     "ns": "n",
     "payload": "MTEx",
     "partitionId": "1",

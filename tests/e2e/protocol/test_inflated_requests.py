@@ -125,6 +125,8 @@ def prepare(tenant) -> dict:
         "partition_id": partition,
         "partition_ids": [partition],
         "query_id": query,
+        "delayMs": 1,
+        "txn": "t",
         "payload": "MTEx",
         "ttlSeconds": 600,
         "delayMs": 10**8,

@@ -46,6 +46,7 @@ NEEDED = {
     "payload": "MTEx",
     "ttlSeconds": 3600,
     "delayMs": 10**8,
+    "txn": "t",
     "toEnd": True,
     "pointer": "",
     "subscriptionMode": "all",

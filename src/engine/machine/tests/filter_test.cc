@@ -53,7 +53,7 @@ class FilteredNode : public Node {
     one<AckOutcome>(std::move(body));
   }
 
-  std::multiset<std::string> dead_letters() {
+  std::multiset<std::string> dead_letter_ids() {
     std::multiset<std::string> all;
     store::kDlq.each(store, {}, [&all](const store::DeadLetterRow& row) { all.insert(row.transaction_id); });
     return all;
@@ -82,7 +82,7 @@ TEST(FilteredGroup, EveryCombinationOfAcksActsAsOnAQueueOfOnlyTheMatches) {
         history += "| at once: " + node.take();
         node.now += 3'600 * kSecondUs;
         history += "| after the lease: " + node.take();
-        return std::pair(history, node.dead_letters());
+        return std::pair(history, node.dead_letter_ids());
       };
       FilteredNode filtered({"x0", "m1", "x1", "x2", "m2", "x3", "m3", "x4"}, "f", retry_limit);
       FilteredNode plain({"m1", "m2", "m3"}, "", retry_limit);
@@ -121,7 +121,7 @@ TEST(FilteredGroup, PassingAMessageKeepsItsDeadLetter) {
   EXPECT_EQ(node.take(), "m1#1 m3#1 ");
 
   node.acknowledge({{"m3", AckStatus::completed}});
-  EXPECT_EQ(node.dead_letters(), std::multiset<std::string>{"m2"});
+  EXPECT_EQ(node.dead_letter_ids(), std::multiset<std::string>{"m2"});
 }
 
 TEST(FilteredGroup, AScanForAnotherFilterIsNotUsed) {

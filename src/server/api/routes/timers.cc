@@ -78,10 +78,8 @@ Rejection read_recurrence(const TimerMessage& message, TimerOp& op) {
 
   op.recurrence =
       message.cron ? Recurrence{.cron = trim(*message.cron), .zone = trim(message.time_zone.value_or("UTC"))}
-                   : Recurrence{.interval_us = message.every_ms->us};
-  if (!op.recurrence->valid())
-    return invalid(message.cron ? "cron and timeZone must not be blank"
-                                : "everyMs must be from 1000, which is a second, to 140 years");
+                   : Recurrence{.interval_us = message.every_ms.value() * kMsUs};
+  if (!op.recurrence->valid()) return invalid("cron and timeZone must not be blank");
 
   // The planner does this again, but would stop all writes while it searched for a time that never comes.
   const auto times = machine::Schedule::of(*op.recurrence);
@@ -278,7 +276,7 @@ struct PendingTimer {
   Omitted<bool> found{};
   std::string_view queue, timer_key, partition;
   Instant deliver_at;
-  Omitted<Decimal> every_ms{};
+  Omitted<std::int64_t> every_ms{};
   Omitted<std::string_view> cron{}, time_zone{};
   std::string txn;
   Uuid message_id;
@@ -319,7 +317,7 @@ PendingTimer pending_timer(std::string_view queue, const query::TimerView& timer
   if (!row.recurrence) return out;
 
   if (row.recurrence->cron.empty()) {
-    out.every_ms = Decimal(static_cast<double>(row.recurrence->interval_us) / kMsUs);
+    out.every_ms = row.recurrence->interval_us / kMsUs;
   } else {
     out.cron = row.recurrence->cron;
     out.time_zone = row.recurrence->zone;

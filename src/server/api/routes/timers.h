@@ -28,7 +28,8 @@ struct TimerName {
 BOOST_DESCRIBE_STRUCT(TimerName, (), (queue, timer_key))
 
 struct TimerMessage : TimerName, wire::MetadataInput {
-  std::optional<Delay> delay_ms, every_ms;
+  std::optional<Delay> delay_ms;
+  std::optional<std::int64_t> every_ms;
   std::optional<Instant> at;
   std::optional<std::string> cron, time_zone;
   std::string txn, partition{request::kDefaultPartition};
@@ -39,7 +40,9 @@ struct TimerMessage : TimerName, wire::MetadataInput {
       field("delay_ms", "From the commit; 0 or less is due at once. A schedule starts then.")
           .in_milliseconds(),
       field("at", "A time, in place of delayMs."),
-      field("every_ms", "Makes a schedule that fires at this interval, of at least 1,000.").in_milliseconds(),
+      field("every_ms", "Makes a schedule that fires at this interval.")
+          .range(1'000, 3'153'600'000'000)
+          .in_milliseconds(),
       field("cron", "Makes a schedule: five fields, six with the second first, or a name such as @daily.")
           .non_empty(),
       field("time_zone", "The IANA time zone of `cron`; UTC by default.").non_empty(),

@@ -1,4 +1,4 @@
-#include "http_client/detail/transfer.h"
+#include "http_client/transfer.h"
 
 #include <fmt/format.h>
 
