@@ -125,7 +125,6 @@ def prepare(tenant) -> dict:
         "partition_id": partition,
         "partition_ids": [partition],
         "query_id": query,
-        "delayMs": 1,
         "txn": "t",
         "payload": "MTEx",
         "ttlSeconds": 600,
