@@ -23,12 +23,14 @@
 //
 // A control proves less than a new message, because an endpoint whose database is down can still drop a
 // repeat. So after a 5xx or a timeout it is enough only if no other message fails too, or if new messages
-// have been accepted since this one first failed. Such an outage then costs one dead letter at most.
+// have been accepted since this one first failed. Such an outage then costs at most one dead letter in each
+// run.
 #include "webhook/delivery.h"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <deque>
 #include <map>
 
@@ -59,13 +61,15 @@ constexpr std::int64_t kIdleWaitUs = kSecondUs;
 // Returns whether the response to a control shows that the endpoint works, although a message got `failure`.
 // It may refuse a repeat as such, or a probe for not being a message.
 bool shows_life(const Response& control, const Response& failure) {
-  const bool rejects_content = control.status == 400 || control.status == 413 || control.status == 422;
-  return control.is_accepted() || control.status == 409 ||
-         (rejects_content && control.status != failure.status);
+  constexpr std::array kRefusals{400, 409, 413, 422};
+  return control.is_accepted() ||
+         (std::ranges::contains(kRefusals, control.status) && control.status != failure.status);
 }
 
-bool is_client_error(const Response& response) {
-  return response.status / 100 == 4;
+// The other statuses of 4xx are about the credential, or about the state of the endpoint.
+bool blames_message(const Response& response) {
+  constexpr std::array kOthers{401, 403, 407, 408, 423, 424, 425, 429};
+  return response.status / 100 == 4 && !std::ranges::contains(kOthers, response.status);
 }
 
 bool asks_for_pause(const Response& response) {
@@ -299,7 +303,7 @@ class Delivery {
     trouble.count = attempt.count;
 
     const Response& response = attempt.response;
-    if (!response.is_sent || is_client_error(response)) return;
+    if (!response.is_sent || blames_message(response) || asks_for_pause(response)) return;
     if (!first_failing_) first_failing_ = attempt.first_id();
     several_fail_ |= first_failing_ != attempt.first_id();
   }
@@ -447,7 +451,8 @@ class Delivery {
     const std::uint64_t began_after = begun_;
     for (const Attempt& suspect : suspects_) {
       if (!control_can_convict(suspect)) continue;
-      if (auto outage = co_await send_control(suspect.response)) co_return outage;
+      if (Response failure = suspect.response; !co_await passes_control(failure)) co_return failure;
+      note_endpoint_works();
 
       // The others fail again, and then have another chance to be convicted.
       for (Attempt& other : std::exchange(suspects_, {}))
@@ -459,25 +464,25 @@ class Delivery {
   }
 
   bool control_can_convict(const Attempt& attempt) const {
-    if (is_client_error(attempt.response)) return true;
+    if (blames_message(attempt.response)) return true;
     const auto trouble = troubles_.find(attempt.held.pid());
     if (trouble != troubles_.end() && trouble->second.first_ended_after <= accepted_began_after_) return true;
-    return !several_fail_ && attempt.response.status != 503;
+    return !several_fail_ && attempt.response.status != 503 && attempt.response.status / 100 != 4;
   }
 
-  // Returns nullopt if the endpoint works, and otherwise `failure` with what the control has shown.
-  Task<std::optional<Response>> send_control(Response failure) {
+  // Returns whether the endpoint works. If not, it adds the control's response to `failure`.
+  Task<bool> passes_control(Response& failure) {
     co_await context_.pause(not_before_us_ - now_us());
     const Payload payload = co_await control_payload();
     const Response control = co_await send(payload);
-    if (shows_life(control, failure)) {
-      note_endpoint_works();
-      co_return std::nullopt;
-    }
+    if (shows_life(control, failure)) co_return true;
 
-    failure.error +=
-        fmt::format(", and for {} {}", payload.is_probe ? "a probe" : "a repeated message", control.error);
-    co_return failure;
+    // The repeat may have been refused as such, so the next control is a probe.
+    if (control.status == 409) control_.reset();
+    failure.error += fmt::format(", and for {} {}",
+                                 payload.is_probe ? "a probe, which should get a 2xx," : "a repeated message",
+                                 control.error);
+    co_return false;
   }
 
   // The message is read again, so that none is sent after its erasure.
@@ -503,12 +508,14 @@ class Delivery {
   Task<void> wait_out(Response failure) {
     clear_suspects();
     for (std::uint64_t tries = 0; !context_.stopping(); ++tries) {
-      context_.report(
-          failure.failure("delivery is paused, makes no dead letters, and goes on when the endpoint accepts "
-                          "a message. It should respond with 422 to one that it will never accept"));
+      context_.report(failure.failure(
+          "delivery is paused, makes no dead letters, and goes on when the endpoint accepts a message"));
       co_await context_.pause(
           std::max(Backoff(kOutagePauseUs, kOutagePauseUsMax).after(tries), not_before_us_ - now_us()));
 
+      // The messages that have failed may be ones that always do.
+      std::ranges::stable_partition(ready_,
+                                    [this](const Held& held) { return !troubles_.contains(held.pid()); });
       std::optional<Attempt> attempt;
       while (!attempt && !ready_.empty()) attempt = begin_attempt();
       if (!attempt) co_return context_.enter(connector::Phase::running);
@@ -517,16 +524,20 @@ class Delivery {
       if (attempt->response.is_accepted()) co_return accept(*attempt);
       failure = attempt->response;
 
-      // This message may be one that always fails, and so may all others that are leased.
-      if (is_full() && failure.is_sent)
-        settle(Settlement::Kind::released, attempt->held);
+      const bool can_convict = control_can_convict(*attempt);
+      const bool is_alive = failure.is_sent && !asks_for_pause(failure) && co_await passes_control(failure);
+      if (is_alive && attempt->count > 1)
+        split(*attempt);
+      else if (is_full() && failure.is_sent)
+        settle(Settlement::Kind::released, attempt->held);  // to make room for other partitions
       else
         ready_.push_back(attempt->held);
-      if (!failure.is_sent || asks_for_pause(failure) || !control_can_convict(*attempt)) continue;
 
-      auto outage = co_await send_control(failure);
-      if (!outage) co_return;
-      failure = *std::move(outage);
+      if (is_alive && can_convict) co_return;
+      if (is_alive)
+        failure.error +=
+            ", although the endpoint accepts repeats or probes (it should respond with 422 to a message that "
+            "is at fault)";
     }
   }
 

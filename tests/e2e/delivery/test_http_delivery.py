@@ -130,7 +130,7 @@ def test_a_message_that_always_fails_becomes_the_only_dead_letter(broker, receiv
 
 @pytest.mark.parametrize(
     "status,code",
-    [(None, "connection"), (401, "authentication"), (400, "endpoint"), (422, "endpoint"), (502, "endpoint")],
+    [(None, "connection"), (401, "authentication"), (409, "endpoint"), (422, "endpoint"), (502, "endpoint")],
 )
 @pytest.mark.parametrize("retries", [0, 2])
 @pytest.mark.sample(4)
@@ -167,7 +167,7 @@ def dropping_repeats(receiver, respond, repeat_status: int = 200, probe_status: 
     return outcome
 
 
-@pytest.mark.parametrize("status,partitions", [(500, 10), (503, 1)])
+@pytest.mark.parametrize("status,partitions", [(500, 10), (503, 1), (408, 1)])
 def test_an_endpoint_that_accepts_only_repeats_and_probes_is_down(broker, receiver, status, partitions):
     expected = fill(broker, partitions, 3)
     receiver.respond = dropping_repeats(receiver, lambda _: status)
@@ -182,16 +182,38 @@ def test_an_endpoint_that_accepts_only_repeats_and_probes_is_down(broker, receiv
     assert dead_letters(broker, "q") == []
 
 
+def test_batches_that_look_like_an_outage_are_split(broker, receiver):
+    configure(broker, "q", retryLimit=0)
+    receiver.respond = rejecting(2, 500)
+    fill(broker, 2, 5)
+    put_connector(broker, "hook", receiver.document(batch=5))
+
+    wait_until(receiver.by_partition, lambda found: [found.get(name, [])[:2] for name in ("p0", "p1")] == [[0, 1]] * 2)
+    push(broker, "q", 9)
+    receiver.wait_for({"p0": [0, 1, 3, 4], "p1": [0, 1, 3, 4], "p": [9]})
+
+
+def test_an_operator_frees_a_partition_whose_bad_messages_look_like_an_outage(broker, receiver):
+    receiver.respond = rejecting("bad", 500)
+    push(broker, "q", "bad", "bad", 1)
+    put_connector(broker, "hook", receiver.document())
+    wait_status(broker, "hook", lambda status: status["error"] and "422" in status["error"]["message"])
+
+    Ctl(broker.url(""))("partition", "dead-letter", "q", "p", "--cg", "http-hook")
+
+    receiver.wait_for({"p": [1]})
+
+
 def test_bad_messages_that_looked_like_an_outage_end_once_another_is_accepted(broker, receiver):
     receiver.respond = rejecting("bad", 500)
-    broker.push([item(partition=partition, payload="bad") for partition in ("a", "b")])
+    broker.push([item(partition=f"p{number}", payload="bad") for number in range(20)])
     put_connector(broker, "hook", receiver.document())
     wait_error(broker, "hook", "endpoint")
 
     push(broker, "q", 1)
 
     wait_drained(broker)
-    assert [letter["data"] for letter in dead_letters(broker, "q")] == ["bad", "bad"]
+    assert [letter["data"] for letter in dead_letters(broker, "q")] == ["bad"] * 20
     wait_phase(broker, "hook", "running")
 
 
@@ -456,6 +478,9 @@ def test_queenctl_creates_one_and_apply_finds_it_unchanged(broker, receiver, wor
         "sink": {"queue": "q", "where": "data > 1"},
     }
     ctl("apply", "-f", "-", stdin=json.dumps(manifest), status=4)
+    manifest["sink"]["where"] = None
+    assert "sink.where" in ctl.error("apply", "-f", "-", stdin=json.dumps(manifest))
+    assert SECRET not in ctl.error("connector", "http", "other", receiver.url, "--queue", "q", "--secret-file", SECRET)
     assert "hook" in ctl("connector", "list", "-o", "table").stdout
 
 

@@ -249,4 +249,5 @@ def test_apply_changes_a_schedule_only_if_the_file_differs(broker):
         apply(fields, 4)
     assert broker.get(TIMER).json()["payload"] == b64('{"a":1}')
     apply("cron: 0 2 * * *\nevery: 1h", 1)
+    apply("every: 1h\n---\nkind: Schedule\nname: job\nqueue: q\nevery: 2h", 1)
     apply("cron: 0 2 * * *\ntimezone: Europe/Oslo", 1)

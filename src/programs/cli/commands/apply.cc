@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cmath>
+#include <ranges>
+#include <set>
 
 #include "cli/commands/configure.h"
 #include "cli/commands/connector/document.h"
@@ -77,6 +79,11 @@ Status check_manifest(JsonView manifest) {
     if (manifest[field].kind() == JsonKind::array || manifest[field].kind() == JsonKind::object)
       return Error{Errc::invalid, fmt::format("{} must be a string", field)};
   if (manifest["name"].text().empty()) return Error{Errc::invalid, "name is missing"};
+
+  // A template with an unset variable gives this, and the connector would then get every message.
+  for (const auto& [name, value] : manifest["sink"].fields())
+    if (name == "where" && value.is_null())
+      return Error{Errc::invalid, "sink.where is empty; leave it out to deliver every message"};
 
   if (kind == "Connector")
     return check_field_names(
@@ -376,6 +383,14 @@ Expected<std::vector<std::string>> read_manifests(const std::string& path) {
   for (std::size_t i = 0; i < manifests->size(); ++i)
     if (const Outcome valid = prepare_manifest((*manifests)[i]); !valid.ok())
       return Outcome(Exit::user, fmt::format("{}: document {}: {}", path, i + 1, valid.message));
+
+  std::set<std::pair<std::string, std::string>> schedules;
+  for (const JsonView manifest :
+       *manifests | std::views::transform([](const std::string& json) { return JsonView(json); }))
+    if (manifest["kind"].text() == "Schedule" &&
+        !schedules.emplace(manifest["queue"].text(), manifest["name"].text()).second)
+      return Outcome(Exit::user,
+                     fmt::format("{}: the Schedule {} is there twice", path, manifest["name"].json()));
 
   // A group needs its queue, and a source should find its queue configured.
   std::ranges::stable_partition(

@@ -54,6 +54,9 @@ Expected<std::string> http_from_options(const Invocation& in) {
   for (const auto& [option, field] :
        {std::pair{"secret-file", "secrets"}, {"headers-file", "headers"}, {"ca-cert", "caCert"}}) {
     if (!in.has(option)) continue;
+    if (in.text(option)->starts_with("whsec_"))
+      return Outcome(Exit::user,
+                     fmt::format("--{} takes the path of a file, and not the secret itself", option));
     const auto text = LineReader(*in.text(option)).rest();
     if (!text) return text.error();
 
