@@ -28,7 +28,7 @@ import servers
 from report import Goal
 from sink_support import wait_for
 
-TIMERS, TIMERS_PER_REQUEST, LEAD_SECONDS = 100_000, 200, 6
+TIMERS, TIMERS_PER_REQUEST, LEAD_SECONDS = 100_000, 200, 10
 SKIPPED_MESSAGES = 300_000
 DELIVERED_MESSAGES = {1: 50_000, 100: 400_000}  # by the size of a batch
 CONCURRENCY = 8
